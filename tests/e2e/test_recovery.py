@@ -104,7 +104,8 @@ def test_forced_recovery_requires_consent(
     later.wait_for_progress(timeout_s=120)
     ensemble.wait_settled(3, RECOVERY_TIMEOUT_S)
     status = ensemble.status()
-    assert (status["clusterId"] != old, status["recovery"]["phase"]) == (True, "Completed")
+    assert status["clusterId"] != old
+    assert status["recovery"]["phase"] == "Completed"
     assert min(member.id for member in ensemble.members()) > max(ids)
     assert ensemble.claims() == claims, "the recovery replaced a volume"
     bootstrap = api.get("configmaps", ensemble.namespace, f"{ensemble.name}-bootstrap")["data"]

@@ -127,7 +127,8 @@ async def assert_stale(
     """Assert that the action is skipped for the given reason, and changes no object."""
     before = repr(env.api.objects.by_key)
     report = await env.act(action, observed)
-    assert (report.result, reason in report.message) == (STALE, True), (action, report)
+    assert report.result == STALE, (action, report)
+    assert reason in report.message, (action, report)
     assert repr(env.api.objects.by_key) == before
 
 
@@ -417,7 +418,8 @@ async def test_set_pod_template_rejects_an_unrecorded_revision(
 ) -> None:
     action = plans.SetPodTemplate("zoo", "lost", env.version("statefulsets", "zoo"))
     report = await env.act(action)
-    assert (report.result, "is not in the revisions Secret" in report.message) == (STALE, True)
+    assert report.result == STALE
+    assert "is not in the revisions Secret" in report.message
 
 
 async def test_rollback_restores_the_recorded_template(env: Harness) -> None:
@@ -471,7 +473,8 @@ async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) 
         plans.RejectRevision(revision),
     ):
         report = await empty.act(action, observed)
-        assert (report.result, "previous cluster" in report.message) == (STALE, True), action
+        assert report.result == STALE, action
+        assert "previous cluster" in report.message, action
     assert empty.get("secrets", "zoo-revisions")["data"] == {"good": "theirs"}
     assert ("statefulsets", SPACE, "zoo") not in empty.api.objects.by_key
 
@@ -481,7 +484,8 @@ async def test_deleted_revisions_secret_is_recreated(env: Harness) -> None:
     await env.settle()
     revision = (await env.observe()).template.revision
     data = env.get("secrets", "zoo-revisions")["data"]
-    assert (decode({"data": data})["good"], f"template-{revision}" in data) == (revision, True)
+    assert decode({"data": data})["good"] == revision
+    assert f"template-{revision}" in data
     del data[f"template-{revision}"]
     env.api.objects.touch(("secrets", SPACE, "zoo-revisions"))
     await env.settle()
@@ -517,7 +521,8 @@ async def test_disruption_budget_that_changes_after_the_check_is_not_overwritten
 
     env.api.faults.append(race)
     report = await env.act(plans.SetDisruptionBudget(3, env.version("poddisruptionbudgets", "zoo")))
-    assert (report.result, "has been modified" in report.message) == (STALE, True)
+    assert report.result == STALE
+    assert "has been modified" in report.message
 
 
 async def test_orphaning_a_stateful_set_keeps_its_pods(env: Harness) -> None:
@@ -561,7 +566,8 @@ async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) ->
 async def test_eviction_is_rejected_by_the_disruption_budget(env: Harness) -> None:
     assert (await env.act(plans.EvictPod("zoo-1", env.uid("pods", "zoo-1")))).result is DONE
     report = await env.act(plans.EvictPod("zoo-0", env.uid("pods", "zoo-0")))
-    assert (report.result, "budget" in report.message) == (REJECTED, True)
+    assert report.result == REJECTED
+    assert "budget" in report.message
 
 
 async def test_volume_of_a_current_member_is_never_deleted(env: Harness) -> None:
@@ -575,12 +581,14 @@ async def test_volume_of_a_current_member_is_never_deleted(env: Harness) -> None
     moved.address = "elsewhere.example:2888"
     env.get("persistentvolumeclaims", "data-zoo-0")["metadata"]["labels"][labels.MEMBER] = "1"
     report = await env.act(action)
-    assert (report.result, "holds the data of member 1" in report.message) == (STALE, True)
+    assert report.result == STALE
+    assert "holds the data of member 1" in report.message
     env.keepers.rows.remove(moved)
     observed = await env.observe()
     env.keepers.leader_id = 0
     report = await env.act(action, observed)
-    assert (report.result, "no leader is reachable" in report.message) == (STALE, True)
+    assert report.result == STALE
+    assert "no leader is reachable" in report.message
     await assert_stale(env, action, "cannot query the members", replace(observed, access=None))
     assert env.get("persistentvolumeclaims", "data-zoo-0")
 
@@ -780,7 +788,8 @@ async def test_action_fails_when_the_member_is_unreachable(env: Harness) -> None
     observed = await env.observe()
     await env.controllers.servers.stop("zoo-0")
     report = await env.act(plans.PromoteLearner(2, env.keepers.config_index), observed)
-    assert (report.result, "UNREACHABLE" in report.message) == (FAILED, True)
+    assert report.result == FAILED
+    assert "UNREACHABLE" in report.message
 
 
 async def test_action_fails_when_the_api_server_is_unavailable(env: Harness) -> None:

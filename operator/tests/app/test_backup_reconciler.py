@@ -251,7 +251,8 @@ async def test_job_of_someone_else_is_kept_and_fails_the_backup(api: FakeApi, ku
     put_backup(api)
     await reconcile_backups(kube, observation())
     found = await status(kube)
-    assert (found["phase"], "another Job is named b-backup" in found["message"]) == ("Failed", True)
+    assert found["phase"] == "Failed"
+    assert "another Job is named b-backup" in found["message"]
     assert len(await kube.list_objects(JOBS, "default")) == 1
 
 

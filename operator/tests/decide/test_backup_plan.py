@@ -207,7 +207,8 @@ def test_schedule_with_too_many_backups_slows_down_and_deletes_none(
     state = observed(*scheduled_backups(*range(4, 4 + count)), schedules=(hourly,))
     assert [type(action) for action in decide_backups(state)] == [CreateBackup] * is_created
     status, (_, _, reported, message) = schedule_report(state, hourly, {})
-    assert (reported, "at most one every 3h" in message) == ("OnSchedule", True)
+    assert reported == "OnSchedule"
+    assert "at most one every 3h" in message
     assert status["nextScheduledAt"] == f"2026-05-01T{13 if is_created else 14}:00:00Z"
 
 
@@ -230,7 +231,8 @@ def test_slowed_schedule_is_as_healthy_as_its_latest_backup(
     state = observed(latest, *scheduled_backups(4, 5, 6, 7), schedules=(hourly,))
     assert backup_condition(state, {})[2] == reason
     message = schedule_report(state, hourly, {})[1][3]
-    assert ("latest failed" in message, "every 3h" in message) == (phase == "Failed", True)
+    assert ("latest failed" in message) == (phase == "Failed")
+    assert "every 3h" in message
 
 
 def test_limit_of_an_uneven_schedule_is_announced_at_any_time() -> None:

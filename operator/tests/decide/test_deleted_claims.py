@@ -84,14 +84,16 @@ def test_drain_does_not_evict_the_last_copies() -> None:
     state = deleting("x-0", replicas=1)
     assert decide(state).action == keep(1)
     status, _, message = conditions(with_budget(state, 1))["DisruptionAllowed"]
-    assert (status, "Raise replicas to 3" in message) == ("False", True)
+    assert status == "False"
+    assert "Raise replicas to 3" in message
     assert decide(leaderless(deleting("x-0"))).action == keep(3)
 
 
 def test_isolation_that_has_begun_keeps_the_pod_and_says_so() -> None:
     state = isolated(outdated_pods=frozenset({"uid-x-1"}))
     plan = decide_in_recovery(change_volume(state, "data-x-1", terminating=True))
-    assert (plan.action, "claim data-x-1 is being deleted" in plan.message) == (None, True)
+    assert plan.action is None
+    assert "claim data-x-1 is being deleted" in plan.message
 
 
 def test_recovery_restarts_every_pod_but_a_survivor_with_a_deleted_claim() -> None:
@@ -99,7 +101,8 @@ def test_recovery_restarts_every_pod_but_a_survivor_with_a_deleted_claim() -> No
     state = replace(state, volumes=tuple(replace(one, terminating=True) for one in state.volumes))
     assert decide_in_recovery(fenced(state, "x-1", "x-2")).target == "x-4"
     plan = decide_in_recovery(fenced(state, "x-1", "x-2", "x-4"))
-    assert (plan.action, "claim data-x-3 is being deleted" in plan.message) == (None, True)
+    assert plan.action is None
+    assert "claim data-x-3 is being deleted" in plan.message
 
 
 def test_isolation_is_refused() -> None:

@@ -96,7 +96,9 @@ def test_grant_is_kept_until_the_member_has_settled() -> None:
 @pytest.mark.parametrize("member", [2, 3])
 def test_grant_of_an_administrator_blocks_the_rollout_and_is_never_revoked(member: int) -> None:
     plan = decide_after_budget(grant(outdated(), member, "ann"))
-    assert (plan.action, plan.reason, "ann" in plan.message) == (None, "DisruptionBlocked", True)
+    assert plan.action is None
+    assert plan.reason == "DisruptionBlocked"
+    assert "ann" in plan.message
 
 
 @pytest.mark.parametrize("paused", [False, True])

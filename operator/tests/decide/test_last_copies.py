@@ -64,7 +64,9 @@ def test_sole_voter_is_not_evicted_and_the_status_names_the_field(kind: dict[str
     state = on(kind, replicas=1)
     assert decide(state).action == decide(leaderless(state)).action == keep(1)
     status, reason, message = conditions(with_budget(state, 1))["DisruptionAllowed"]
-    assert (status, reason, FIELD in message) == ("False", "TooFewVoters", True)
+    assert status == "False"
+    assert reason == "TooFewVoters"
+    assert FIELD in message
     assert "Stalled" not in conditions(with_budget(state, 1))
 
 
@@ -102,7 +104,9 @@ def test_recreated_cluster_gets_its_budget_before_it_has_a_leader() -> None:
 def test_hibernation_waits_for_the_field(kind: dict[str, Any]) -> None:
     state = on(kind, hibernate=True)
     plan = decide(state)
-    assert (plan.action, plan.reason, FIELD in plan.message) == (None, "HeldByLocalVolume", True)
+    assert plan.action is None
+    assert plan.reason == "HeldByLocalVolume"
+    assert FIELD in plan.message
     assert conditions(state)["Stalled"] == ("True", "HeldByLocalVolume", plan.message)
     assert conditions(state)["Ready"][0] == "True"
     stated = want(state, nodes_are_never_deleted=True)
@@ -131,7 +135,8 @@ def test_advice_to_raise_replicas_ends_a_held_hibernation_first(hibernate: bool)
 
 def test_held_hibernation_is_named_in_an_outage_too() -> None:
     plan = decide(break_pod(leaderless(on(LOCAL, hibernate=True)), "x-0"))
-    assert (plan.reason, FIELD in plan.message) == ("QuorumLost", True)
+    assert plan.reason == "QuorumLost"
+    assert FIELD in plan.message
 
 
 def test_hibernation_waits_while_a_stateful_set_is_recreated() -> None:
@@ -143,7 +148,9 @@ def test_hibernated_cluster_stays_so(has_stateful_set: bool) -> None:
     state = change_stateful_set(leaderless(on(LOCAL, hibernate=True)), "x", replicas=0)
     state = replace(state, pods=(), stateful_sets=state.stateful_sets * has_stateful_set)
     plan = decide(state)
-    assert (plan.action, plan.reason, "n1" in plan.message) == (None, "Hibernated", True)
+    assert plan.action is None
+    assert plan.reason == "Hibernated"
+    assert "n1" in plan.message
     assert "n1" not in decide(want(state, nodes_are_never_deleted=True)).message
 
 

@@ -301,7 +301,8 @@ def test_plan_still_says_why_there_is_no_leader() -> None:
 
 def test_outdated_pod_is_not_listed_as_one_to_be_restarted() -> None:
     _, reason, message = conditions(losing(rolling(), "x-1"))["Upgraded"]
-    assert (reason, PAGE in message) == ("Blocked", True)
+    assert reason == "Blocked"
+    assert PAGE in message
 
 
 def test_loss_calls_neither_for_an_upgrade_nor_for_a_recovery_while_there_is_a_leader() -> None:
@@ -324,7 +325,8 @@ def test_held_rollout_names_no_volume_to_delete(pods: tuple[str, ...]) -> None:
 
 def test_paused_cluster_reports_the_loss() -> None:
     plan = next_plan(losing(healthy_cluster(paused=True), "x-1"))
-    assert (plan.reason, PAGE in plan.message) == ("Paused", True)
+    assert plan.reason == "Paused"
+    assert PAGE in plan.message
 
 
 def test_leader_that_answers_but_rejects_writes_is_not_called_unreachable() -> None:
@@ -486,7 +488,8 @@ def test_wait_for_a_replacement_keeps_its_reason() -> None:
     state = change_pod(state, "x-2", node=make_waiting("life-4"), ready=False)
     assert decide(state).name == "AddLearner"
     plan = decide(add_member(state, make_member(4, "x-2", "learner", caught_up=False)))
-    assert (plan.reason, PAGE in plan.message) == ("LearnerCatchingUp", True)
+    assert plan.reason == "LearnerCatchingUp"
+    assert PAGE in plan.message
 
 
 @pytest.mark.parametrize("deletes_volumes", [True, False])

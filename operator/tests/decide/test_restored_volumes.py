@@ -87,7 +87,8 @@ def test_request_is_rejected_while_other_sites_are_listed() -> None:
 
 def test_isolated_members_wait_for_a_request_that_names_the_survivor() -> None:
     plan = decide(isolated())
-    assert (plan.action, "kubectl raftkeeper recover x" in plan.message) == (None, True)
+    assert plan.action is None
+    assert "kubectl raftkeeper recover x" in plan.message
     assert "already isolated" in refusal(with_request(isolated()))
 
 

@@ -48,7 +48,8 @@ def test_only_voter_is_not_restarted_while_other_sites_join() -> None:
 
 def test_rollout_waits_while_a_member_belongs_to_an_unlisted_site() -> None:
     plan = decide(want(first_site(), revision="v2", sites=SITES[:2]))
-    assert (plan.action, "lacks the site of x-0.c.example" in plan.message) == (None, True)
+    assert plan.action is None
+    assert "lacks the site of x-0.c.example" in plan.message
 
 
 def test_conditions_reflect_an_ensemble_that_another_site_leads() -> None:

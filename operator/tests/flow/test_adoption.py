@@ -177,7 +177,8 @@ async def test_restored_namespace_is_recovered_once_for_each_declared_restore(
     requests.append(world.request_recovery("zoo-0"))
     await world.settle()
     epoch = world.keepers.recovery_epoch
-    assert (bool(epoch), len(world.keepers.voters())) == (True, replicas)
+    assert epoch
+    assert len(world.keepers.voters()) == replicas
     assert not any("listen" in node.bootstrap for node in world.keepers.nodes.values())
 
     for request in requests:

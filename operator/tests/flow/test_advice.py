@@ -57,7 +57,8 @@ async def test_deleted_certificate_is_reissued_by_the_same_authority(world: Worl
     old = world.api.objects.delete(("secrets", KEY[0], "zoo-tls"), {})["data"]
     await world.settle("")
     new = world.controllers.of("secrets")["zoo-tls"]["data"]
-    assert (new["ca.crt"] == old["ca.crt"], new["tls.crt"] == old["tls.crt"]) == (True, False)
+    assert new["ca.crt"] == old["ca.crt"]
+    assert new["tls.crt"] != old["tls.crt"]
 
 
 async def test_abandoning_an_import_deletes_only_the_partial_copy(world: World) -> None:

@@ -353,7 +353,8 @@ async def test_service_keeps_the_plaintext_port_until_every_pod_requires_tls(wor
     assert world.service_ports() == {2281}
     rules = world.api.objects.get(("networkpolicies", SPACE, "zoo"))["spec"]["ingress"]
     ports = {port["port"] for rule in rules for port in rule["ports"]}
-    assert (2181 in ports, 2281 in ports) == (False, True)
+    assert 2181 not in ports
+    assert 2281 in ports
 
 
 @pytest.mark.slow

@@ -430,7 +430,8 @@ def render_values(chart: str, values: str) -> subprocess.CompletedProcess[str]:
 )
 def test_value_that_would_be_garbled_is_rejected(chart: str, values: str, named: str) -> None:
     rendered = render_values(chart, values)
-    assert (rendered.returncode, named in rendered.stderr) == (1, True)
+    assert rendered.returncode == 1
+    assert named in rendered.stderr
 
 
 @needs_helm

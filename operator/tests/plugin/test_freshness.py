@@ -49,7 +49,8 @@ def test_running_operator_is_given_time_to_notice_a_change() -> None:
     api.changed = {"replicas": 3}  # makes the fake play its responses
     api.responses = [RUNNING, RUNNING, RUNNING | {"readyReplicas": 2, "ready": "2/3"}]
     text = output_of(api, "status", "zoo")
-    assert (WARNING in text, "2/3 ready" in text) == (False, True)
+    assert WARNING not in text
+    assert "2/3 ready" in text
 
 
 @pytest.mark.parametrize(("age_s", "is_outdated"), [(100, False), (200, True)])

@@ -199,7 +199,8 @@ def test_restore_of_a_hibernated_cluster_takes_two_runs() -> None:
     cluster = Cluster()
     want(cluster.world, hibernate=True)
     cluster.recover("--restored", typed=("x",))
-    assert (cluster.world.is_isolated, "Restore the volumes now" in cluster.output) == (True, True)
+    assert cluster.world.is_isolated is True
+    assert "Restore the volumes now" in cluster.output
     want(cluster.world, hibernate=False)
     cluster.recover(typed=("x",))
     assert cluster.world.offer.phase == "Completed"
