@@ -49,7 +49,7 @@ def summary_row(data: Data) -> list[str]:
     """Return the one row that the README shows."""
     both = zip(rates(data, "insert"), rates(data, "insert_concurrently"), strict=True)
     return [
-        f"Embedded ClickHouse (patched chDB), parts in memory: inserts per second, 1 / {CLIENTS} clients",
+        f"Embedded ClickHouse, parts in memory: inserts per second, 1 / {CLIENTS} clients",
         *map(" / ".join, both),
     ]
 
