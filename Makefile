@@ -322,9 +322,9 @@ explore: engine ## Visit every state of small ensembles of Raft cores
 #: NAME= selects searches; ARGS=--large runs the larger ones
 	$(BIN)/python -P -m harness.explorer $(NAME) $(ARGS)
 
-.PHONY: scarcity
-scarcity: SEEDS = 1000
-scarcity: engine ## Run the operator's model with late and too few nodes
+.PHONY: operator-model
+operator-model: SEEDS = 1000
+operator-model: engine ## Run the operator's model with late and too few nodes
 #: NAME=outages, pools, sieges, pairs or seeds; SEEDS=1000 fixed seeds,
 #: or new ones with ARGS=--first=N, at about a second each
 	cd operator && PYTHONPATH=. $(abspath $(BIN))/python -P -m tests.model.scenarios \
@@ -370,11 +370,12 @@ upgrade: engine ## Upgrade real members from an earlier commit, and return to it
 # Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
 .PHONY: e2e
 e2e: engine ## Run the main end-to-end tests on Kubernetes
-#: MARK=all runs all (2.5 hours), K=EXPRESSION runs some,
+#: T=FILES or K=EXPRESSION runs others, MARK=all runs all (hours),
 #: and KEEP=1 keeps the cluster
 	$(BIN)/python -P -m e2e check
-	cd tests/e2e && $(if $(K)$(MARK),,RAFTKEEPER_E2E_NEGATIVE_CACHE=0) \
-		$(PYTEST) --durations=0 $(if $(K),-k '$(K)',$(if $(filter all,$(MARK)),,-m '$(or $(MARK),ci)')) test_*.py
+	cd tests/e2e && $(if $(T)$(K)$(MARK),,RAFTKEEPER_E2E_NEGATIVE_CACHE=0) \
+		$(PYTEST) --durations=0 $(if $(K),-k '$(K)',$(if $(T)$(filter all,$(MARK)),,-m '$(or $(MARK),ci)')) \
+		$(or $(T),test_*.py)
 
 BENCH_latency      := -m latency
 BENCH_failover     := -m failover

@@ -38,6 +38,8 @@ NARROWING = (
 ADAPTING = "ARCHES BASE HELM RAFTKEEPER_E2E_PROVIDER REGISTRY WHEELS_PYTHON".split()
 # The summary repeats the failures, because often only the end of a log is kept.
 FAILURES_MAX, MESSAGE_MAX, LOG_LINES = 20, 800, 30
+SLOWEST_SHOWN = 5
+NAME_WIDTH = max(map(len, STAGES))
 DIRTY = "-dirty"
 
 
@@ -53,6 +55,8 @@ class Result:
     failures: list[str] = field(default_factory=list)
     """Each failed test with its message, or else the failed command with the end of its output."""
     notes: list[str] = field(default_factory=list)
+    slowest: list[str] = field(default_factory=list)
+    """The tests that took longest, with their durations."""
 
 
 def run(root: Path, stages: Sequence[Stage], *, resume: bool = False) -> list[Result]:
@@ -158,6 +162,7 @@ def run_command(root: Path, command: str, log: Path, timeout_s: float) -> int | 
 def read_reports(directory: Path, result: Result) -> None:
     """Add the tests of the JUnit reports in `directory` to `result`."""
     skips = Counter[str]()
+    durations_s = Counter[str]()
     for report in sorted(directory.glob("*.xml")):
         try:
             cases = ET.parse(report).iter("testcase")
@@ -165,13 +170,17 @@ def read_reports(directory: Path, result: Result) -> None:
             result.failures.append(f"cannot read {report}: {error}")
             continue
         for case in cases:
+            name = f"{case.get('classname')}.{case.get('name')}"
+            durations_s[name] += round(float(case.get("time", 0)))
             if problems := [*case.iter("failure"), *case.iter("error")]:
                 message = problems[0].get("message", "")[:MESSAGE_MAX]
-                result.failures.append(f"{case.get('classname')}.{case.get('name')}: {message}")
+                result.failures.append(f"{name}: {message}")
             elif (skip := case.find("skipped")) is not None:
                 skips[skip.get("message", "")] += 1
             else:
                 result.passed += 1
+    slowest = durations_s.most_common(SLOWEST_SHOWN)
+    result.slowest = [f"{seconds:4} s  {name}" for name, seconds in slowest if seconds]
     result.skipped = skips.total()
     result.notes += [f"{count} skipped: {reason}" for reason, count in skips.items()]
 
@@ -184,12 +193,12 @@ def summarize(root: Path, stages: Sequence[Stage], results: Sequence[Result]) ->
     lines = [*failures[:FAILURES_MAX], ""]
     for stage in stages:
         if (last := latest.get(stage.name)) is None:
-            lines.append(f"{stage.name:15} not run")
+            lines.append(f"{stage.name:{NAME_WIDTH}} not run")
             continue
         duration = f"{last.duration_s // 60:3} min {last.duration_s % 60:2} s"
         tests = f"{last.passed:7,} tests" if last.passed else ""
-        lines.append(f"{stage.name:15} {last.outcome:8} {duration}  {last.commit}{tests}")
-        lines += [f"  {note}" for note in last.notes]
+        lines.append(f"{stage.name:{NAME_WIDTH}} {last.outcome:8} {duration}  {last.commit}{tests}")
+        lines += [f"  {note}" for note in (*last.notes, *last.slowest)]
         lines += [
             f"  failed on this commit; see {earlier.directory}"
             for earlier in history
@@ -236,7 +245,8 @@ def main(words: Sequence[str], root: Path = ROOT) -> int:
     parser = argparse.ArgumentParser(
         prog=".ci/run",
         description=__doc__,
-        epilog="stages:\n" + "\n".join(f"  {s.name:15} {s.summary}" for s in STAGES.values()),
+        epilog="stages:\n"
+        + "\n".join(f"  {s.name:{NAME_WIDTH}} {s.summary}" for s in STAGES.values()),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     default = " ".join(stage.name for stage in EVERY_CHANGE)

@@ -106,6 +106,48 @@ CLICKHOUSE_TESTS = "node/tests/compat/clickhouse/test_clickhouse.py"
 SEEDS = 10_000
 FIRST_SEED = date.today().toordinal() % 10_000 * SEEDS
 
+# Each part starts a cluster of its own, and should take at most 40 minutes on two CPUs. Every file belongs to one.
+E2E_PARTS = {
+    "e2e-dns": (
+        "bootstrap, scaling, replacement and moved addresses",
+        "addresses apply failures first_apply scale",
+    ),
+    "e2e-setup": (
+        "the examples, validation, platforms and tools",
+        "alerts causes console examples platform pod_settings quick_start validation",
+    ),
+    "e2e-applications": (
+        "real applications and their logins",
+        "applications clickhouse clients hbase",
+    ),
+    "e2e-upgrades": (
+        "rollouts, upgrades and hardened clusters",
+        "hardened operator_killed operator_upgrade previous_release rollout secured",
+    ),
+    "e2e-data": (
+        "backups, imports and recoveries",
+        "backup import lost_files recovery restored_volumes",
+    ),
+    "e2e-nodes": (
+        "drains, placement, and scarce or local nodes",
+        "disruptions local_volumes placement scarce_nodes",
+    ),
+    "e2e-outages": ("outages, observers and sites", "observers outages rebalance sites"),
+}
+
+
+def _end_to_end(name: str, subject: str, modules: str) -> Stage:
+    files = " ".join(f"test_{module}.py" for module in modules.split())
+    # A cached "no such name" delays each new member by up to 30 s. Only one part is about that.
+    cache = "" if name == "e2e-dns" else "RAFTKEEPER_E2E_NEGATIVE_CACHE=0 "
+    return Stage(
+        name,
+        f"End-to-end tests of {subject}",
+        (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{cache}{WHEEL} e2e T='{files}'"),
+        f"{FOR_KUBERNETES} curl javac jq mvn prometheus",
+    )
+
+
 EVERY_CHANGE = (
     Stage(
         "static",
@@ -163,9 +205,9 @@ LONG = (
         BASIC,
     ),
     Stage(
-        "scarcity",
+        "operator-model",
         "The operator's model: outages, node pools, pairs and fixed seeds",
-        (f"{WHEEL} scarcity",),
+        (f"{WHEEL} operator-model",),
         BASIC,
     ),
     Stage(
@@ -195,12 +237,7 @@ LONG = (
         (f"{WHEEL} upgrade",),
         BASIC,
     ),
-    Stage(
-        "e2e-full",
-        "All end-to-end tests",
-        (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{WHEEL} e2e MARK=all"),
-        f"{FOR_KUBERNETES} curl javac mvn prometheus",
-    ),
+    *(_end_to_end(name, *part) for name, part in E2E_PARTS.items()),
 )
 ARTIFACTS = (
     Stage(
@@ -229,9 +266,9 @@ ARTIFACTS = (
 )
 OTHERS = (
     Stage(
-        "scarcity-new",
+        "operator-model-new",
         "1,000 seeds of the operator's model, which change every day",
-        (f"{WHEEL} scarcity NAME=seeds ARGS='--first={FIRST_SEED} --allow-stalls'",),
+        (f"{WHEEL} operator-model NAME=seeds ARGS='--first={FIRST_SEED} --allow-stalls'",),
         BASIC,
     ),
     Stage(
@@ -253,7 +290,9 @@ OTHERS = (
     Stage("audit", "Vulnerabilities and licenses", (f"{SOURCES} audit",), f"{BASIC} cargo-deny"),
 )
 STAGES = {stage.name: stage for stage in (*EVERY_CHANGE, *LONG, *ARTIFACTS, *OTHERS)}
-RELEASE = tuple(s for s in (*EVERY_CHANGE, *LONG, *ARTIFACTS) if f"{s.name}-full" not in STAGES)
+SAMPLES = ("faults", "e2e")
+"""The stages that run a part of what longer ones do."""
+RELEASE = tuple(one for one in (*EVERY_CHANGE, *LONG, *ARTIFACTS) if one.name not in SAMPLES)
 
 
 def install(programs: list[str]) -> None:

@@ -95,6 +95,18 @@ def test_stage_can_require_every_test_to_run(root: Path, script: str, outcome: s
     assert outcomes(root, stage("a", script, requires_every_test=True)) == outcome
 
 
+def test_summary_lists_the_slowest_tests(root: Path) -> None:
+    cases = "".join(f'<testcase classname="c" name="t{n}" time="{n}.1"/>' for n in range(8))
+    text = summary(root, stage("a", f"echo '<testsuite>{cases}</testsuite>' >$REPORTS/tests.xml"))
+    assert re.findall(r"(\d+) s  c\.t\1", text) == ["7", "6", "5", "4", "3"]
+
+
+def test_every_end_to_end_test_belongs_to_one_stage_of_a_release() -> None:
+    commands = " ".join(each.commands[-1] for each in ci_stages.RELEASE if "e2e" in each.name)
+    files = [path.name for path in (ROOT / "tests/e2e").glob("test_*.py")]
+    assert sorted(re.findall(r"test_\w+\.py", commands)) == sorted(files)
+
+
 def test_stage_that_hangs_is_stopped(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ci_runner, "STOP_TIMEOUT_S", 1)
     assert "did not finish" in summary(root, stage("a", "exec sleep 600", timeout_s=0.1))

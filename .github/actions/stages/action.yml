@@ -21,8 +21,8 @@ runs:
       with:
         workspaces: node
         key: ${{ inputs.stages }}
-    # Each of kind's four nodes stores every image twice. That takes an estimated 13 GB for `e2e`, and over 25 GB for
-    # `e2e-full`, but GitHub promises only 14 GB.
+    # Each of kind's four nodes stores every image twice. That takes an estimated 13 GB for `e2e`, and more for the
+    # stages with applications, but GitHub promises only 14 GB.
     - if: contains(inputs.stages, 'e2e')
       name: Free disk space, by removing toolchains that no stage uses
       shell: bash
@@ -43,7 +43,7 @@ runs:
       run: |
         read -ra stages <<<"$STAGES"
         case $STAGES in
-          *faults* | *soak* | *compat* | *e2e-full*) # network namespaces, cgroups and debootstrap need root
+          *faults* | *soak* | *compat* | *e2e-*) # network namespaces, cgroups and debootstrap need root
             trap 'sudo chown -R "$USER" . ~/.cache ~/.cargo ~/.rustup' EXIT
             sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run "${stages[@]}" ;;
           *) .ci/run "${stages[@]}" ;;

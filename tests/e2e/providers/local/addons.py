@@ -30,7 +30,7 @@ COREFILE = """cluster.local:53 in-addr.arpa:53 {
     }
 }
 """
-# A cached "no such name" delays each new member by up to 30 s, which the CI subset cannot afford. This keeps it for
+# A cached "no such name" delays each new member by up to 30 s, which most tests are not about. This keeps it for
 # 1 s, the shortest that CoreDNS allows, and still keeps addresses for 30 s. 9984 is the default capacity.
 SHORT_NEGATIVE_CACHE = """cache 30 {
         denial 9984 1
