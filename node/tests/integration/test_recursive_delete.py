@@ -77,7 +77,7 @@ def test_permission_of_any_identity_is_accepted_and_its_check_deletes_nothing(
 
 
 @pytest.mark.parametrize("limits", [ATOMIC, *IN_PARTS])
-@pytest.mark.parametrize("change", ["recreate", "set", "add"])
+@pytest.mark.parametrize("change", ["recreate", "set", "set_acl", "add"])
 def test_znode_that_differs_from_the_plan_survives(
     client: Client, limits: Limits, change: str
 ) -> None:
@@ -88,6 +88,8 @@ def test_znode_that_differs_from_the_plan_survives(
         client.delete(survivor)
     if change == "set":
         client.set(survivor, b"new")
+    elif change == "set_acl":
+        client.set_acl(survivor, [parse_acl_entry("world:anyone:r")])
     else:
         client.create(survivor, b"new")
     before = client.count_descendants("/")
@@ -95,7 +97,7 @@ def test_znode_that_differs_from_the_plan_survives(
     with pytest.raises(Stopped) as caught:
         execute_deletion(client, planned, limits, outcome)
     assert caught.value.path == "/app/part/3"
-    assert client.get(survivor)[0] == b"new"
+    assert client.get(survivor)[0] == (b"" if change == "set_acl" else b"new")
     assert outcome.changed == before - client.count_descendants("/")
     assert outcome.changed == (0 if limits is ATOMIC else 4)
 

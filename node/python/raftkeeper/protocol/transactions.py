@@ -17,7 +17,9 @@ Operation = tuple[int, bytes]
 
 _FAILED_RESULT: Final = struct.Struct(">9xi")
 """A result of a multi that has failed: a header, and an error code."""
-_IGNORED_FIELDS: Final = b"\xff" * (wire.STAT_BYTES - 8)
+_EXPECTED: Final = struct.Struct(">iq32si24s")
+"""A data version, and a Stat of which only the czxid and the ACL version are set."""
+_IGNORED: Final = b"\xff" * 32
 
 
 class Seen(NamedTuple):
@@ -39,11 +41,10 @@ class Seen(NamedTuple):
         return self.czxid << 32 | self.version % (1 << 32)
 
 
-def check_operation(path: str, seen: Seen) -> Operation:
-    """Encode an operation that fails with BADVERSION unless the znode has this czxid and data version."""
-    return CHECK_STAT, wire.string(path) + struct.pack(
-        ">iq", seen.version, seen.czxid
-    ) + _IGNORED_FIELDS
+def check_operation(path: str, seen: Seen, acl_version: int = -1) -> Operation:
+    """Encode an operation that fails with BADVERSION unless the znode has this czxid and these versions."""
+    expected = _EXPECTED.pack(seen.version, seen.czxid, _IGNORED, acl_version, _IGNORED)
+    return CHECK_STAT, wire.string(path) + expected
 
 
 def multi_request(operations: Sequence[Operation]) -> bytes:

@@ -22,13 +22,13 @@ from raftkeeper.client.znodes.deletion import (
     check_deletable,
     check_subtree,
     plan_deletion,
+    read_precondition,
 )
 from raftkeeper.client.znodes.subtree import BATCH, LISTING
 from raftkeeper.client.znodes.subtree_writes import delete_all, delete_unlisted, list_first_children
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.failures import Failure
 from raftkeeper.protocol.plans import Plan
-from raftkeeper.protocol.transactions import Seen
 from raftkeeper.server.basics.node_error import InsufficientResources
 
 commands = ZnodeCommands()
@@ -133,7 +133,7 @@ def _delete_subtree(
     if obstacle:
         _delete_without_plan(deletion, obstacle, version, batch or BATCH, outcome)
         return
-    if version not in {ANY_VERSION, Seen.from_number(int(plan.steps[-1].precondition)).version}:
+    if version not in {ANY_VERSION, read_precondition(plan.steps[-1])[0].version}:
         raise ZnodeError(wire.BAD_VERSION, path)
     if not deletion.confirm(plan, recheck):
         return

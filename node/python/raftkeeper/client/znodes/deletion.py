@@ -3,8 +3,8 @@
 Invariants:
 
 1.  Nothing is deleted unless the session may list every znode, and delete it.
-2.  Only the znodes of the plan are deleted, each only if it has the czxid and the version that the plan saw. A znode
-    that is created, recreated or changed later survives, and stops the deletion.
+2.  Only the znodes of the plan are deleted, each only if it has the czxid, the data version and the ACL version
+    that the plan saw. A znode that is created, recreated or changed later survives, and stops the deletion.
 
 A plan that fits in one transaction is deleted whole or not at all.
 """
@@ -40,6 +40,7 @@ _UNDELETABLE: Final = frozenset({"/", ZOOKEEPER, CONFIG, QUOTA})
 _STEP_BYTES: Final = 2 * (wire.MULTI_HEADER.size + 8) + wire.STAT_BYTES
 """The size of a step's two operations, without its path."""
 _NO_VERSION: Final = -2
+_SEEN_BITS: Final = 96
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,6 +256,12 @@ def check_unchanged(sender: Sender, plan: Plan) -> None:
         _compare(sender, plan.steps[start : start + BATCH])
 
 
+def read_precondition(step: Step) -> tuple[Seen, int]:
+    """Return the znode that a step of a deletion expects, and its ACL version."""
+    acl_version, seen = divmod(int(step.precondition), 1 << _SEEN_BITS)
+    return Seen.from_number(seen), acl_version
+
+
 def _delete_part(sender: Sender, steps: tuple[Step, ...], limits: Limits, outcome: Outcome) -> None:
     pending = steps if limits.server.is_raftkeeper else _compare(sender, steps)
     while pending:
@@ -275,7 +282,12 @@ def _delete_part(sender: Sender, steps: tuple[Step, ...], limits: Limits, outcom
 
 
 def _step(path: str, stat: wire.Stat) -> Step:
-    return Step("delete", path, Seen.of(stat).as_number())
+    return Step("delete", path, _as_precondition(stat))
+
+
+def _as_precondition(stat: wire.Stat) -> int:
+    """Return what a step compares as one number, because a plan can have millions of steps."""
+    return stat.aversion << _SEEN_BITS | Seen.of(stat).as_number()
 
 
 def _count_descendants(sender: Sender, root: str) -> int:
@@ -319,7 +331,7 @@ def _compare(sender: Sender, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     for step, (error, body) in zip(steps, sender.send_idempotent(requests), strict=True):
         if error == wire.NO_NODE:
             continue
-        if error != wire.OK or Seen.of(wire.parse_stat(body)).as_number() != step.precondition:
+        if error != wire.OK or _as_precondition(wire.parse_stat(body)) != step.precondition:
             raise Stopped(error or wire.BAD_VERSION, step.subject)
         remaining.append(step)
     return tuple(remaining)
@@ -329,9 +341,9 @@ def _delete(sender: Sender, steps: Sequence[Step], limits: Limits) -> tuple[int,
     """Send one transaction. Return the position of the step that failed and its error, which is OK if none did."""
     operations = []
     for step in steps:
-        path, seen = sender.server_path(step.subject), Seen.from_number(int(step.precondition))
+        path, (seen, acl_version) = sender.server_path(step.subject), read_precondition(step)
         if limits.server.is_raftkeeper:
-            operations.append(check_operation(path, seen))
+            operations.append(check_operation(path, seen, acl_version))
         operations.append((wire.DELETE, wire.delete_body(path, seen.version)))
     (reply,) = sender.send_idempotent([multi_request(operations)])
     position, error = find_failure(*reply)
