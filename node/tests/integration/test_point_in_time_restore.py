@@ -26,6 +26,7 @@ from harness.raw_client import RawClient
 from harness.segments import find_segments
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ConnectionLost
+from raftkeeper.client.outcome import Outcome
 from raftkeeper.headroom import memory_guard
 from raftkeeper.history.changes import read_history
 from raftkeeper.history.earlier import load_point
@@ -86,7 +87,7 @@ def restore(
     with load_point(source, path, Point(zxid=zxid)) as earlier:
         planned = Restore(earlier, lambda purpose: source.client_target(purpose=purpose), mode)
         if not dry_run:
-            planned.execute()
+            planned.execute(Outcome())
     return planned.report
 
 
@@ -142,7 +143,7 @@ def test_ambiguous_deletion_gets_a_command_for_each_start(ensemble: AdminEnsembl
             write(client)
     lines = run("history", "/billing", "--endpoints", ensemble.endpoint(1)).splitlines()
     latest, earliest = (shlex.split(one)[1:] for one in lines if "raftkeeper restore" in one)
-    assert "also restores the earlier state of 1 znode (/billing/db)" in " ".join(lines)
+    assert "/billing (at least 2 znodes) was deleted" in " ".join(lines)
     found = json.loads(run("history", "/billing", "--json", "--endpoints", ensemble.endpoint(1)))
     (deletion,) = found["deletions"]
     assert (deletion["restore_command"], deletion["restore_zxid"]) == (None, None)

@@ -20,7 +20,7 @@ from raftkeeper.cli.history_text import (
     format_history,
     format_windows,
 )
-from raftkeeper.cli.output import fail, join_command, paragraph, print_result, progress_bar
+from raftkeeper.cli.output import fail, paragraph, print_result, progress_bar
 from raftkeeper.client.admin import (
     AdminError,
 )
@@ -30,6 +30,7 @@ from raftkeeper.history.sources import DirectorySource, EnsembleSource, Source
 from raftkeeper.history.values import read_changed_values, read_value
 from raftkeeper.protocol.addresses import DEFAULT_ENDPOINT
 from raftkeeper.protocol.wire import Stat
+from raftkeeper.text.shell_commands import join_command
 
 commands = Commands(errors=(HistoryError, AdminError))
 

@@ -151,13 +151,15 @@ def _describe_value(value: Value) -> str:
 
 
 def _format_deletion(deletion: Deletion, commands: Sequence[str]) -> str:
-    earliest = deletion.starts[-1]
+    # Only the latest start is certain to belong to the deletion, and to count no znode twice.
+    latest = deletion.starts[0]
+    znodes = f"{'at least ' if len(commands) > 1 else ''}{count(latest.znodes, 'znode')}"
     if deletion.includes_root:
-        subject = f"{deletion.path} ({count(earliest.znodes, 'znode')}) was"
+        subject = f"{deletion.path} ({znodes}) was"
     else:
-        subject = f"{count(earliest.znodes, 'znode')} under {deletion.path} were"
+        subject = f"{znodes.capitalize()} under {deletion.path} were"
     summary = (
-        f"{subject} deleted at {format_time(earliest.time_ms)} "
+        f"{subject} deleted at {format_time(latest.time_ms)} "
         f"by {_describe_actor(deletion.actor)}. "
         f"{f'The grouping is a guess. {deletion.guess} ' if deletion.guess else ''}"
         f"{'A restore has since brought back znodes of it. ' if deletion.is_restored else ''}"
@@ -165,14 +167,11 @@ def _format_deletion(deletion: Deletion, commands: Sequence[str]) -> str:
     if len(commands) == 1:
         return f"{paragraph(f'{summary}To restore:')}\n  {terminal_safe(commands[0])}"
     summary += (
-        "The log does not show where it began, so choose a command; each shows its values first."
+        "The log does not show where it began, so choose a command; each shows its plan first."
     )
     lines = [paragraph(summary)]
     for start, command in zip(deletion.starts, commands, strict=True):
-        lines += [
-            paragraph(f"From {format_time(start.time_ms)}, which {start.effect}:"),
-            f"  {terminal_safe(command)}",
-        ]
+        lines += [f"From {format_time(start.time_ms)}:", f"  {terminal_safe(command)}"]
     return "\n".join(lines)
 
 

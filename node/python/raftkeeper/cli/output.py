@@ -2,7 +2,6 @@
 
 import json
 import re
-import shlex
 import shutil
 import sys
 import textwrap
@@ -56,22 +55,6 @@ def terminal_safe(text: str, *, multiline: bool = False, markup: bool = False) -
 
         return escape(text)
     return text
-
-
-def join_command(words: Iterable[str]) -> str:
-    r"""Return a shell command that still has the same words after `terminal_safe`.
-
-    A word with an unprintable character, such as a no-break space, is written as bytes: `$'/a\xc2\xa0'`.
-    """
-
-    def quote(word: str) -> str:
-        if word.isprintable():
-            return shlex.quote(word)
-        encoded = word.encode(errors="surrogateescape").decode("latin-1")
-        escaped = re.sub(r"[^\w/.-]", lambda one: f"\\x{ord(one[0]):02x}", encoded, flags=re.ASCII)
-        return f"$'{escaped}'"
-
-    return " ".join(map(quote, words))
 
 
 def print_text(text: str, *, file: TextIO | None = None, multiline: bool = True) -> None:

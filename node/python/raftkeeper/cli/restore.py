@@ -17,6 +17,7 @@ from raftkeeper.cli.application_advice import print_with_next_step
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
 from raftkeeper.cli.connection import DEFAULT_SERVERS, Credentials, with_node_defaults
 from raftkeeper.cli.directory_owner import check_new_directory, explain_root_files
+from raftkeeper.cli.failures import reporting_outcome
 from raftkeeper.cli.history import Sources, SourcesGroup, parse_time, parse_zxid
 from raftkeeper.cli.history_options import TIME_FORMATS
 from raftkeeper.cli.history_text import format_subtree_restore, format_values, format_whole_restore
@@ -315,7 +316,6 @@ def _restore_live(
     dry_run: bool,
     as_json: bool,
 ) -> None:
-    check_restorable(path)
     server = live.server
 
     def find_target(purpose: str) -> Server:
@@ -324,7 +324,8 @@ def _restore_live(
         tls = with_node_defaults(with_fields(server, addresses=DEFAULT_SERVERS)).tls
         return sources.ensemble.client_target(server.identities, tls, purpose)
 
-    with ExitStack() as loaded:
+    with reporting_outcome() as outcome, ExitStack() as loaded:
+        check_restorable(path)
         with progress_bar() as progress:
             if isinstance(state, str):
                 is_named = bool(open_repository(state)[1])
@@ -358,7 +359,7 @@ def _restore_live(
             planned.check_memory()
             approve(plan, yes=live.yes, digest=live.digest, details=details)
             with progress_bar("Writing znodes"):
-                planned.execute()
+                planned.execute(outcome)
         del planned, plan, earlier  # The output takes their place in memory.
     text = "\n".join(filter(None, [*listing, format_subtree_restore(report)]))
     result = to_json(report) | result

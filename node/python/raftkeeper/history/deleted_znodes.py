@@ -158,7 +158,7 @@ def _find_group(
     groups = finder.finish()
     if not groups:
         raise HistoryError(
-            f"the history has no deletion of {path} at {zxids}, so nothing was changed",
+            f"the history has no deletion of {path} at {zxids}",
             hint="use the command that `raftkeeper history PATH` prints",
         )
     return groups[0]

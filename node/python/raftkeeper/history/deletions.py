@@ -110,7 +110,8 @@ class Group:
         self.last = other.last if other.last.zxid > self.last.zxid else self.last
         add_runs(self.runs, other.runs)
         self.deletes += other.deletes
-        self.recreations += other.recreations[: RUNS_MAX - len(self.recreations)]
+        self.recreations += other.recreations
+        del self.recreations[:-RUNS_MAX]
         self.has_subtree |= other.has_subtree
         self.znodes += other.znodes
         self.is_refilled |= other.is_refilled
@@ -326,7 +327,7 @@ class DeletionFinder:
 
     def _join(self, change: Change, recreation: Recreation | None) -> Group:
         """Return the group of a deleted znode and of the deletes that emptied it."""
-        run = Run(change, change, self._recreations.count, (change.path,))
+        run = Run(change, change, self._recreations.count)
         group = Group(change.path, change, change, [run])
         if self._keeps_from_zxid is not None and change.previous_zxid >= self._keeps_from_zxid:
             group.deletes.append((change.previous_zxid, change.path))
@@ -476,11 +477,11 @@ def _append_multi(earlier: list[Group], group: Group) -> None:
 
 
 def _drop_least(groups: list[Group]) -> None:
-    """Remove the smallest and oldest deletion. However many clients work under one parent, others keep their place."""
+    """Remove the smallest of the older half. However many clients work under one parent, others keep their place."""
+    groups.sort(key=lambda one: one.last.zxid)
     parents = [parent_of(one.path) if one.includes_root else one.path for one in groups]
     crowds = Counter(parents)
-    ranks = [
-        (one.znodes / max(crowds[parent], SIBLINGS_MAX), one.last.zxid)
-        for one, parent in zip(groups, parents, strict=True)
+    sizes = [
+        one.znodes / max(crowds[at], SIBLINGS_MAX) for one, at in zip(groups, parents, strict=True)
     ]
-    del groups[ranks.index(min(ranks))]
+    del groups[min(range((len(groups) + 1) // 2), key=sizes.__getitem__)]

@@ -120,7 +120,7 @@ def _check_existed(client: EngineClient, path: str, when: str) -> None:
     reply = client.call(wire.read_request(wire.EXISTS, path))
     if reply.error != wire.OK:
         raise HistoryError(
-            f"{path} did not exist {when}, so nothing was changed",
+            f"{path} did not exist {when}",
             hint="`raftkeeper history PATH` shows when it was created and deleted",
         )
     if wire.parse_stat(reply.body).is_ephemeral:

@@ -171,9 +171,7 @@ class Start:
     """The zxid just before the first delete."""
     time_ms: int
     znodes: int
-    """The number of deletes from this point on."""
-    effect: str
-    """A phrase for what it restores, beyond what the next later start does."""
+    """The number of deletes from this point on. A znode that was recreated and deleted again counts twice."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from raftkeeper.backup.repository import BackupError, check_name, open_repositor
 from raftkeeper.backup.restoring import RestoreTarget, check_unused, create_member
 from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError, ConnectionLost
+from raftkeeper.client.outcome import Outcome
 from raftkeeper.client.session import Server, Session
 from raftkeeper.headroom.memory_guard import MemoryGuard, guard_memory
 from raftkeeper.history.model import Earlier, HistoryError, Point, Value, check_path
@@ -34,9 +35,7 @@ CONNECT_TIMEOUT_S: Final = 30.0
 VALUES_MAX: Final = 10
 """Number of znodes whose values a preview shows, and as many that were deleted more than once."""
 
-RESUME_HINT: Final = (
-    "some znodes may already be restored; run the same command again for a new plan"
-)
+RESUME_HINT: Final = "run the same command again for a new plan"
 
 FindTarget = Callable[[str], Server]
 """Returns the settings for a superuser's session. The argument is the session's purpose, for the timeline.
@@ -92,7 +91,7 @@ class Restore:
         async def compare(session: Session, target: EnsembleRef) -> EnsembleRef:
             if not origin.cluster_id.startswith(expected := cluster_id or target.cluster_id):
                 raise HistoryError(
-                    f"the source {origin} is not from the ensemble with cluster ID {expected}, so nothing was changed",
+                    f"the source {origin} is not from the ensemble with cluster ID {expected}",
                     hint=f"to write its data to {target} anyway, pass --cluster-id {origin.cluster_id}",
                 )
             # A lagging member could still show znodes that have been deleted, which would then not be restored.
@@ -116,7 +115,7 @@ class Restore:
         """Raise InsufficientResources if the steps would take a member in this container to its memory alarm."""
         MemoryGuard().check(self._merge.growth_bytes)
 
-    def execute(self) -> None:
+    def execute(self, outcome: Outcome) -> None:
         """Execute `plan`. Steps whose znodes have changed are skipped, and make the restore fail."""
 
         async def apply(session: Session, target: EnsembleRef) -> None:
@@ -124,7 +123,7 @@ class Restore:
                 raise HistoryError(
                     f"the plan is for {self.plan.target}, but the target is now {target}"
                 )
-            await self._merge.apply(await Importer.begin(session, self.report.zxid))
+            await self._merge.apply(await Importer.begin(session, self.report.zxid), outcome)
 
         if self.plan.steps:
             self.check_memory()

@@ -17,7 +17,6 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from raftkeeper.history.model import Change, Start
-from raftkeeper.text.wording import count
 
 PAUSE_MS_MAX: Final = 10_000
 """Maximum time between two consecutive deletes. It is long enough for an election and a reconnect."""
@@ -27,8 +26,6 @@ STARTS_MAX: Final = 5
 
 RUNS_MAX: Final = 1000
 """Maximum number of runs and of recreations that one deletion remembers. Beyond it, the oldest are merged."""
-
-EXAMPLES_MAX: Final = 3
 
 
 class Recreation(NamedTuple):
@@ -79,7 +76,6 @@ class Run:
     last: Change
     recreations_before: int
     """The number of recreations in the log before the last delete. Any of them may turn out to divide a run."""
-    examples: tuple[str, ...]
     znodes: int = 1
     is_closed: bool = False
     """Whether the session went on to create znodes there, so that its next delete may begin another deletion."""
@@ -94,7 +90,6 @@ class Run:
         if later.last.zxid >= self.last.zxid:
             self.last, self.is_closed = later.last, later.is_closed
             self.recreations_before = later.recreations_before
-        self.examples += later.examples[: EXAMPLES_MAX - len(self.examples)]
         self.znodes += later.znodes
 
 
@@ -145,22 +140,9 @@ def find_starts(
             for one in recreations
             if run.first.zxid <= one.former.zxid <= run.last.zxid < one.later.zxid
         ]
-        if len(again) == run.znodes and are_unchanged(again):
-            continue
-        repeated = [one.former.path for one in again]
-        added = [path for path in run.examples if path not in repeated]
-        parts = [
-            _name("", run.znodes - len(again), added),
-            _name("the earlier state of ", len(again), repeated),
-        ]
-        effect = f"{'also ' if starts else ''}restores {' and '.join(filter(None, parts))}"
-        starts.append(Start(run.first.previous_zxid, run.first.time_ms, znodes, effect))
+        if len(again) != run.znodes or not are_unchanged(again):
+            starts.append(Start(run.first.previous_zxid, run.first.time_ms, znodes))
     return tuple(starts)
-
-
-def _name(what: str, total: int, paths: Sequence[str]) -> str:
-    named = ", ".join([*paths[:EXAMPLES_MAX], *["…"] * (total > len(paths[:EXAMPLES_MAX]))])
-    return f"{what}{count(total, 'znode')} ({named})" if total else ""
 
 
 def _merge_oldest(runs: list[Run], kept: int) -> None:

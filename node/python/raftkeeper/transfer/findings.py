@@ -295,6 +295,11 @@ class PathList:
         if len(self.paths) < RESTORE_PATHS_MAX:
             self.paths.append(path)
 
+    def remove(self, path: str) -> None:
+        """Take back a path that was added."""
+        self.count -= 1
+        self.paths = [one for one in self.paths if one != path]
+
     def describe(self) -> str:
         """Return the count and a few of the paths, for a message."""
         names = ", ".join(sorted(self.paths)[:3])

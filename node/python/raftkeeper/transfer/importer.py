@@ -162,6 +162,10 @@ class Importer:
         """
         return any(path in paths for paths in self._writing)
 
+    def is_split(self, record: Record) -> bool:
+        """Return whether a record is too large for one request."""
+        return len(record.body) > self._request_bytes_max - HEADER_BYTES - OPTIONS_BYTES_MAX
+
     async def write(self, writes: Sequence[Write]) -> list[Result]:
         """Apply records in order, and return the result of each.
 

@@ -14,6 +14,7 @@ from typing import Final, Literal, NamedTuple, Protocol
 
 from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError
+from raftkeeper.client.outcome import Outcome
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.acls import ANYONE, gained_access_to_children, is_as_private, is_as_strict
@@ -46,6 +47,9 @@ _ADVANCE: Final = "advance the sequence counter of"
 _CLOSE: Final = "restore the former ACL of"
 
 _RECREATED: Final = "Recreated since, so the former data and ACL are not restored: {}. Only overwriting restores them."
+_FORMER_DATA: Final = (
+    "Only the former ACL is restored, and not the former data: {}. Only overwriting restores that."
+)
 _REUSED_NAME: Final = (
     "Sequential names that a recreated parent has assigned again: {}. The former and the current znode are "
     "probably different items, such as two jobs, and only one of them can have the name."
@@ -62,8 +66,16 @@ other version than the former one, every ALTER of the restored table would fail.
 """
 
 
-class OpenParents(ClientError):
+class AclConflict(ClientError):
+    """A restore was refused for the sake of an ACL. `option` is that of `raftkeeper restore` that accepts the risk."""
+
+    option = "--former-acls"
+
+
+class OpenParents(AclConflict):
     """A restore was refused, because it would create znodes under a parent that has become open."""
+
+    option = "--open-parents"
 
     def __init__(self, root: str, parents: Collection[str], *, needs_overwrite: bool) -> None:
         named = PathList()
@@ -76,7 +88,7 @@ class OpenParents(ClientError):
         )
         super().__init__(
             f"cannot restore {root}: the current ACL of {named.describe()} would let other "
-            "clients list or delete the restored children, so nothing was changed",
+            "clients list or delete the restored children",
             f"{fix}; to accept the current ACL, run `raftkeeper restore` with --open-parents",
         )
         self.needs_overwrite = needs_overwrite
@@ -233,7 +245,7 @@ class SubtreeMerge:
         if opened:
             raise OpenParents(self._report.path, opened, needs_overwrite=all(opened.values()))
 
-    async def apply(self, importer: Importer) -> None:
+    async def apply(self, importer: Importer, outcome: Outcome) -> None:
         """Execute the steps. Those whose znode has changed are skipped, and added to `failures`.
 
         Only a chunk of the steps is prepared at a time, so the memory in use does not grow.
@@ -246,10 +258,15 @@ class SubtreeMerge:
                 writes = [self._updates[path] for path in paths if path in self._updates]
                 writes += await self._read_creates([p for p in paths if p not in self._updates])
                 for piece in _pieces([write.head for write in writes]):
-                    await self._apply(importer, target, writes[piece], unrestored)
+                    await self._apply(importer, target, writes[piece], unrestored, outcome)
 
     async def _apply(
-        self, importer: Importer, target: TreeReader, writes: Sequence[_Write], unrestored: set[str]
+        self,
+        importer: Importer,
+        target: TreeReader,
+        writes: Sequence[_Write],
+        unrestored: set[str],
+        outcome: Outcome,
     ) -> None:
         # The children of a recreated or unrestored znode would end up under an ACL that was not shown.
         parents = {one.path: parent_of(one.path) for one in writes if one.action == "create"}
@@ -265,7 +282,7 @@ class SubtreeMerge:
             if parent in unrestored
         }
         remaining = [one for one in writes if one.path not in failed]
-        failed |= await self._send(importer, target, remaining) if remaining else {}
+        failed |= await self._send(importer, target, remaining, outcome) if remaining else {}
         for path, reason in failed.items():
             self.failures.add(path, reason)
         if writes[0].action != _ADVANCE:
@@ -314,7 +331,7 @@ class SubtreeMerge:
                 is_wanted = len(path) >= len(report.path) if selected is None else path in selected
                 has_data = path in same_data
                 if overwrites := path in self._closed_parents:
-                    self._close(path, head, current)
+                    self._close(path, head, current, has_data=has_data)
                 elif is_wanted:
                     overwrites = self._overwrites(path, head, current, has_data=has_data)
                 if head.stat.children or selected is not None:
@@ -333,11 +350,16 @@ class SubtreeMerge:
                     self._add(_Write(_ADVANCE, path, current, advanced), current.acl)
         return {path: is_new for path, is_new in entered.items() if path not in leaves}
 
-    def _close(self, path: str, head: ZnodeMetadata, current: ZnodeMetadata) -> None:
+    def _close(
+        self, path: str, head: ZnodeMetadata, current: ZnodeMetadata, *, has_data: bool
+    ) -> None:
         """Give a parent its former ACL and sequence counter, and keep its data."""
         closed = _with_counter(current, max(current.creations, head.counter))
         acl = self._choose_acl(path, head.acl, current.acl)
         self._add(_Write(_CLOSE, path, current, closed._replace(acl=acl)), head.acl)
+        if not has_data:
+            self._report.kept.add(path)
+            self._warnings[_FORMER_DATA].add(path)
 
     def _exposes(self, parent: str, acl: bytes) -> bool:
         return not self._open_parents and self._parents[parent].is_opened_by(acl)
@@ -382,7 +404,7 @@ class SubtreeMerge:
         for acl in (former, *later):
             if is_as_private(acl, former) and all(is_as_strict(acl, other) for other in later):
                 return acl
-        raise ClientError(
+        raise AclConflict(
             f"cannot restore {path}: each of its former and later ACLs grants a permission that another denies, "
             "so the restore could reveal its value or return a revoked permission",
             hint="to restore the former ACL anyway, run `raftkeeper restore` with --former-acls",
@@ -472,7 +494,7 @@ class SubtreeMerge:
                 self._report.deleted.add(path)
 
     async def _send(
-        self, importer: Importer, target: TreeReader, writes: Sequence[_Write]
+        self, importer: Importer, target: TreeReader, writes: Sequence[_Write], outcome: Outcome
     ) -> dict[str, str]:
         """Execute writes of one phase, and return the reason for each failure."""
         paths, action = [write.path for write in writes], writes[0].action
@@ -491,9 +513,12 @@ class SubtreeMerge:
             contents = await self._earlier.reader.contents(paths, self.failures)
             encoded = [self._encode(one, contents[one.path]) for one in writes]
         failed = {}
+        outcome.send(len(encoded))
         for (_, record), (error, *_, digest) in zip(
             encoded, await importer.write(encoded), strict=True
         ):
+            # The first of two requests may have been applied.
+            outcome.settle(1, error, was_resent=error != wire.OK and importer.is_split(record))
             if error in {wire.BAD_VERSION, wire.NOT_EMPTY}:
                 failed[record.path] = "a client changed it after the plan was made"
             elif error == wire.NO_NODE and action == "create":
@@ -503,7 +528,10 @@ class SubtreeMerge:
             elif action not in {_ADVANCE, _CLOSE} and digest != record.digest:
                 failed[record.path] = "the ensemble stored different values than were sent"
         if action == "delete":  # A delete also fails if a client deleted the znode first.
-            return {path: failed[path] for path in await _heads(target, [*failed])}
+            remaining = await _heads(target, [*failed])
+            for path in failed.keys() - remaining.keys():
+                self._report.deleted.remove(path)
+            return {path: failed[path] for path in remaining}
         return failed
 
     def _encode(self, write: _Write, content: bytes) -> Write:

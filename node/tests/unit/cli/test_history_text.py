@@ -23,7 +23,7 @@ HISTORY = History(
         Deletion(
             "/shop",
             includes_root=False,
-            starts=(Start(0x14, 1000, 2, "restores 2 znodes"),),
+            starts=(Start(0x14, 1000, 2),),
             last_zxid=0x15,
             actor=CLIENT,
         ),

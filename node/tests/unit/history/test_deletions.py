@@ -88,10 +88,7 @@ def test_earlier_deletes_of_the_session_are_a_start_however_long_ago() -> None:
     changes.add("/app", operation="set")
     changes.add("/app/third", "/app")
     assert changes.starts() == [1, 0]
-    assert [one.effect for one in changes.found[0].starts] == [
-        "restores 3 znodes (/app/second, /app/third, /app)",
-        "also restores 1 znode (/app/first)",
-    ]
+    assert [one.znodes for one in changes.found[0].starts] == [3, 4]
 
 
 def test_deletes_of_an_earlier_session_are_reported_separately_after_a_long_pause() -> None:
@@ -342,6 +339,29 @@ def test_single_znodes_do_not_displace_subtrees() -> None:
     found = [path for path, *_ in changes.deletions()]
     assert found[:DELETIONS_MAX] == [f"/tree{n}" for n in range(DELETIONS_MAX, 0, -1)]
     assert len(found) == DELETIONS_MAX + LESSER_MAX["znodes"]
+
+
+@pytest.mark.parametrize("children", [0, 1])
+def test_newest_deletions_are_listed_beside_older_and_larger_ones(children: int) -> None:
+    changes = Changes()
+    changes.add(*(f"/large/{number}" for number in range(100)), "/large")
+    for session in range(2, 50):
+        changes.add(f"/old{session}/app/a", f"/old{session}/app/b", session=session)
+        changes.add(*[f"/old{session}/app"] * children, session=session)
+    for session in range(50, 80):
+        changes.add(*[f"/new{session}/child"] * children, f"/new{session}", session=session)
+    listed = {path for path, *_ in changes.deletions()}
+    assert listed >= {"/large", "/new77", "/new78", "/new79"}
+
+
+def test_latest_start_counts_no_znode_twice_after_many_recreations() -> None:
+    changes = Changes()
+    for _ in range(2 * RUNS_MAX):
+        changes.add("/app/flag")
+        changes.add("/app/flag", operation="create", session=2)
+    changes.add("/app/flag", "/app")
+    changes.deletions()
+    assert changes.found[0].starts[0].znodes == 2
 
 
 def test_cleanup_of_an_application_leaves_room_for_an_accident() -> None:

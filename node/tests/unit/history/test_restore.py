@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from tests.unit.history.recorded_member import TOKEN, RecordedMember
 
 from raftkeeper.client.errors import ClientError
+from raftkeeper.client.outcome import Outcome
 from raftkeeper.history.changes import read_history
 from raftkeeper.history.earlier import load_point
 from raftkeeper.history.model import Deletion, Point, ZxidRange
@@ -97,7 +98,7 @@ class App:
         async def run() -> None:
             await merge.compare(TreeReader(self.client, Dialect(reveals_types=True)))
             meanwhile()
-            await merge.apply(await Importer.begin(self.client, report.zxid))
+            await merge.apply(await Importer.begin(self.client, report.zxid), Outcome())
 
         with load_point(
             self.member, path, Point(zxid=point) if isinstance(point, int) else point
@@ -263,7 +264,6 @@ def test_each_start_restores_its_own_value_and_acl(admin: App, data: bytes, acl:
     App(admin.member).create("/app/db", data, acl)
     admin.delete("/app/db", "/app")
     (deletion,) = read_history(admin.member, "/app").deletions
-    assert deletion.starts[1].effect == "also restores the earlier state of 1 znode (/app/db)"
     for zxids, state in zip(choices(deletion), [(data, acl), (b"old", wire.OPEN_ACL)], strict=True):
         admin.restore("/app", zxids, former_acls=True)
         assert admin.read("/app/db")[:2] == state
