@@ -7,10 +7,14 @@ connections. It cannot simulate packet loss; freeze one direction instead.
 import asyncio
 import socket
 import struct
-from collections.abc import Coroutine
-from contextlib import suppress
+import threading
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Self
+
+from raftkeeper.protocol import wire
 
 _CHUNK_BYTES = 64 * 1024
 _CHUNKS_ON_THE_WAY = 256
@@ -18,6 +22,7 @@ _CHUNKS_ON_THE_WAY = 256
 
 It limits the delayed data to 16 MiB for each direction of a connection.
 """
+_RESPONSE_TIMEOUT_S = 60
 _RESET_AT_CLOSE = struct.pack("ii", 1, 0)
 
 
@@ -144,6 +149,9 @@ class TcpProxy:
         except OSError:
             self._end(connection, reset=True)
             return
+        self._carry(connection)
+
+    def _carry(self, connection: _Connection) -> None:
         for source, sink, way in (
             (connection.near, connection.far, self.forward),
             (connection.far, connection.near, self.reverse),
@@ -194,6 +202,66 @@ class TcpProxy:
     def _end(self, connection: _Connection, *, reset: bool) -> None:
         self._carried.discard(connection)
         connection.end(reset=reset)
+
+
+class RequestProxy(TcpProxy):
+    """A proxy for ZooKeeper's protocol that forwards one request at a time, and lets a test act around each.
+
+    It does not support watches, because it expects exactly one response to each request.
+    """
+
+    def __init__(self, target: tuple[str, int]) -> None:
+        super().__init__(target)
+        self.intercept: Callable[[bytes, Callable[[], bytes]], bytes | None] = forward_request
+        """Gets each request, and a function that has the server execute it. Returns the response, or None for a reset.
+
+        It runs on the proxy's event loop, so no other request is in progress.
+        """
+
+    def _carry(self, connection: _Connection) -> None:
+        connection.start(self._serve(connection))
+
+    async def _serve(self, connection: _Connection) -> None:
+        loop, received = asyncio.get_running_loop(), bytearray()
+        connection.far.settimeout(_RESPONSE_TIMEOUT_S)
+        with suppress(OSError):
+            while data := await loop.sock_recv(connection.near, _CHUNK_BYTES):
+                received += data
+                for request in list(wire.take_frames(received)):
+                    response = self.intercept(request, partial(_exchange, connection.far, request))
+                    if response is None:
+                        raise ConnectionResetError
+                    await loop.sock_sendall(connection.near, wire.buffer(response))
+        self._end(connection, reset=True)
+
+
+def forward_request(_request: bytes, execute: Callable[[], bytes]) -> bytes:
+    return execute()
+
+
+def _exchange(server: socket.socket, request: bytes) -> bytes:
+    server.sendall(wire.buffer(request))
+    received = bytearray()
+    while data := server.recv(_CHUNK_BYTES):
+        received += data
+        for response in wire.take_frames(received):
+            return response
+    raise ConnectionResetError
+
+
+@contextmanager
+def in_thread[P: TcpProxy](proxy: P) -> Iterator[P]:
+    """Run a proxy on an event loop of its own, for a test that blocks."""
+    loop = asyncio.new_event_loop()
+    thread = threading.Thread(target=loop.run_forever)
+    thread.start()
+    try:
+        yield asyncio.run_coroutine_threadsafe(proxy.__aenter__(), loop).result()
+    finally:
+        asyncio.run_coroutine_threadsafe(proxy.close(), loop).result()
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()
 
 
 def with_flipped_bit(data: bytes, bit: int) -> bytes:

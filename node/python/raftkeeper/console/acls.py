@@ -1,10 +1,14 @@
 """Conversion of ACLs between the wire format and the editor's `scheme:id:permissions` lines."""
 
 from collections.abc import Sequence
+from typing import Final
 
 from raftkeeper.console.formats import sentence
-from raftkeeper.protocol.acls import format_acl_entry, parse_acl_entry
+from raftkeeper.protocol.acls import format_acl_entry, is_masked, mask, parse_acl_entry
 from raftkeeper.protocol.wire import AclEntry
+
+SCHEMES: Final = ("world", "auth", "digest", "sasl", "x509", "ip")
+"""Those that a member accepts. The command line also works with ZooKeeper, whose plugins can add others."""
 
 
 def format_acl(entries: Sequence[AclEntry]) -> str | None:
@@ -27,6 +31,24 @@ def parse_acl(text: str, algorithm: str | None = None) -> list[AclEntry]:
     if not entries:
         raise ValueError("The ACL needs at least one entry.")
     return entries
+
+
+def check_schemes(entries: Sequence[AclEntry]) -> None:
+    """Raise ValueError for an entry whose scheme a member would reject without naming it."""
+    for entry in entries:
+        if entry.scheme not in SCHEMES:
+            raise ValueError(
+                f"The entry {format_acl_entry(entry)} has an unknown scheme. Use one of {', '.join(SCHEMES)}."
+            )
+
+
+def unmask_own(acl: Sequence[AclEntry], identities: Sequence[tuple[str, str]]) -> list[AclEntry]:
+    """Return the entries that can be written. A masked one gets the user's hash for that name, or is left out."""
+    writable = []
+    for entry in acl:
+        own = (AclEntry(entry.permissions, *identity) for identity in identities)
+        writable += [one for one in own if mask(one) == entry][:1] if is_masked(entry) else [entry]
+    return writable
 
 
 def expand_auth(acl: Sequence[AclEntry], identities: Sequence[tuple[str, str]]) -> list[AclEntry]:

@@ -9,8 +9,10 @@ from typing import Final, Self
 from aiohttp import web
 
 from raftkeeper.client.admin import Access, AdminClient, AdminError
-from raftkeeper.client.errors import ZnodeError
+from raftkeeper.client.errors import ClientError, ZnodeError
+from raftkeeper.client.outcome import Wording
 from raftkeeper.console.options import ConsoleOptions
+from raftkeeper.console.previews import Preview, Previews
 from raftkeeper.console.sign_in import SignIn, SignIns
 from raftkeeper.console.static_files import StaticFiles
 from raftkeeper.console.znodes import SessionPool, Znodes
@@ -38,7 +40,11 @@ _FAILURES: Final[dict[object, tuple[int, str, str]]] = {
     ),
     "FORBIDDEN": (403, "This request needs an admin token", ""),
     "UNAUTHENTICATED": (502, "The members rejected the console's token", ""),
-    "UNKNOWN_SESSION": (404, "Unknown session", ""),
+    "UNKNOWN_SESSION": (
+        404,
+        "Unknown session",
+        "If it ended recently, the Ended tab shows the cause.",
+    ),
     "UNREACHABLE": (503, "No member responds", ""),
     "NOT_SERVING": (503, "No member can answer this now", ""),
     "BAD_REQUEST": (400, "Invalid request", ""),
@@ -46,22 +52,30 @@ _FAILURES: Final[dict[object, tuple[int, str, str]]] = {
 
 
 class PageError(Exception):
-    """A failure to show to the user, with its HTTP status."""
+    """A failure to show to the user, with its HTTP status, and any `command` that the hint refers to."""
 
-    def __init__(self, status: int, title: str, message: str, hint: str = "") -> None:
+    def __init__(
+        self, status: int, title: str, message: str, hint: str = "", command: str = ""
+    ) -> None:
         super().__init__(message)
         self.status = status
         self.title = title
         self.message = message
         self.hint = hint
+        self.command = command
 
     @classmethod
     def from_cause(
-        cls, error: AdminError | HistoryError | InsufficientResources | ZnodeError
+        cls,
+        error: AdminError | ClientError | HistoryError | InsufficientResources,
+        *,
+        has_outcome: bool = False,
     ) -> Self:
+        """Describe an error. If the request has an outcome, only that says what may have been applied."""
         code = error.error if isinstance(error, ZnodeError) else getattr(error, "code", None)
         status, title, hint = _FAILURES.get(code, (502, "The request failed", ""))
-        return cls(status, title, str(error), hint or getattr(error, "hint", ""))
+        message = error.reason if has_outcome and isinstance(error, ClientError) else str(error)
+        return cls(status, title, message, hint or getattr(error, "hint", ""))
 
 
 class Console:
@@ -80,6 +94,7 @@ class Console:
         self.http_connections_evicted = 0
         self.diagnostics = Diagnostics(options.admin, is_shared=options.read_only)
         self.session_pool = SessionPool(options.client, self._client_addresses, self._fetch_token)
+        self.previews = Previews()
         self.replay_lock = asyncio.Lock()
         self.overview: Overview | None = None
         """The most recent ensemble overview, set by `observe`."""
@@ -137,6 +152,14 @@ class Console:
 
 CONSOLE: Final = web.AppKey("console", Console)
 SIGN_IN: Final = web.RequestKey("sign_in", SignIn)
+CONFIRMED: Final = web.RequestKey("confirmed", Preview)
+
+
+def begin_confirmation(request: web.Request, digest: str, wording: Wording) -> Preview:
+    """Return the preview that a request confirms. From now on, any failure of the request begins with its outcome."""
+    preview = request.app[CONSOLE].previews.find(request[SIGN_IN], digest, wording)
+    request[CONFIRMED] = preview
+    return preview
 
 
 def diagnostics_of(request: web.Request) -> Diagnostics:

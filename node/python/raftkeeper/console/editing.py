@@ -5,8 +5,9 @@ Invariant: saving the fields as they were opened stores the same bytes.
 
 import base64
 import gzip
+import hashlib
 import zlib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from raftkeeper.console.values import GZIP_MAGIC, decode_text
@@ -26,6 +27,13 @@ class Editable:
     """The text, with line feeds. A browser submits every line ending as CRLF, so `newline` says which is meant."""
     encoding: str = TEXT
     newline: str = LF
+    binary: str = field(default="", compare=False)
+    """The `fingerprint` of the base64 that the dialog showed, if it did. After a conflict, no znode has that value."""
+
+
+def fingerprint(encoded: str) -> str:
+    """Identify a base64 text, however its lines are wrapped."""
+    return hashlib.sha256("".join(encoded.split()).encode(errors="replace")).hexdigest()
 
 
 def to_editable(data: bytes | None) -> Editable:
@@ -41,7 +49,8 @@ def to_editable(data: bytes | None) -> Editable:
             return Editable(text, encoding)
         if "\r" not in lines and lines.replace("\n", "\r\n") == text:
             return Editable(lines, encoding, CRLF)
-    return Editable(base64.encodebytes(data).decode(), BASE64)
+    encoded = base64.encodebytes(data).decode()
+    return Editable(encoded, BASE64, binary=fingerprint(encoded))
 
 
 def from_editable(edited: Editable, opened: bytes | None = b"") -> bytes | None:
@@ -51,17 +60,22 @@ def from_editable(edited: Editable, opened: bytes | None = b"") -> bytes | None:
         ValueError: The text does not fit its encoding.
     """
     before = to_editable(opened)
-    is_same_text = edited.value == before.value
-    # The encoding says how to read the text, so base64 that was not touched is no text. Compressing again could differ.
-    if edited == before or (is_same_text and before.encoding == BASE64 and edited.encoding != NULL):
+    if edited == before:  # Compressing again could differ.
         return opened
     if edited.encoding == NULL:
-        if edited.value and not is_same_text:
+        if edited.value and edited.value != before.value:
             raise ValueError(
                 "A null value has no text. Choose another encoding, or delete the text."
             )
         return None
-    if edited.encoding == BASE64:
+    # The encoding says how to read the text, so base64 that was not touched is no text.
+    is_binary = fingerprint(edited.value) in {edited.binary, before.binary}
+    if is_binary and edited.encoding == GZIP:
+        raise ValueError(
+            "The text is the base64 of a binary value, and only text can be compressed here. "
+            "Choose Base64, or replace the text."
+        )
+    if is_binary or edited.encoding == BASE64:
         try:
             return base64.b64decode("".join(edited.value.split()), validate=True)
         except ValueError as error:

@@ -12,9 +12,9 @@ from markupsafe import Markup
 
 from raftkeeper.admin.api_messages import route_of
 from raftkeeper.client.admin import AdminError
-from raftkeeper.client.errors import ZnodeError
+from raftkeeper.client.errors import ClientError
 from raftkeeper.console import formats
-from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
+from raftkeeper.console.context import CONFIRMED, CONSOLE, SIGN_IN, PageError
 from raftkeeper.console.values import reveal
 from raftkeeper.diagnostics.load import may_be_cut
 from raftkeeper.diagnostics.reports import Report
@@ -116,8 +116,8 @@ async def show_errors(request: web.Request, handler: Handler) -> web.StreamRespo
         response = await handler(request)
     except PageError as error:
         failure = error
-    except (AdminError, HistoryError, InsufficientResources, ZnodeError) as error:
-        failure = PageError.from_cause(error)
+    except (AdminError, ClientError, HistoryError, InsufficientResources) as error:
+        failure = PageError.from_cause(error, has_outcome=CONFIRMED in request)
     except web.HTTPException:
         raise
     except Exception as error:  # noqa: BLE001  logged and shown
@@ -128,6 +128,8 @@ async def show_errors(request: web.Request, handler: Handler) -> web.StreamRespo
         # The page of an outage polls its own URL, and reloads once that is a page again.
         is_back = target == "retry" and response.content_type == "text/html"
         return web.Response(headers={"HX-Refresh": "true"}) if is_back else response
+    if preview := request.get(CONFIRMED):
+        failure.message = preview.outcome.explain(failure.message)
     if target == "dialog" and request.method == "POST":
         response = render(request, "dialogs/problem.html", error=failure)
         response.headers["HX-Retarget"] = "#dialog-problem"

@@ -31,7 +31,7 @@ class SearchResult:
     """Maps each matching path to an excerpt of its data around the match, or to '' if only the name matches."""
     searched: int = 0
     skipped: int = 0
-    """The number of znodes that the caller may not read, or whose value is too large or is corrupt gzip."""
+    """The number of those znodes that the caller may not read, or whose value is too large or is corrupt gzip."""
     is_complete: bool = False
 
 
@@ -60,7 +60,7 @@ async def search_subtree(
         for path, child in children.items():
             result.searched += 1
             result.skipped += child.stat is None
-            if text.casefold() in child.name.casefold():
+            if _matches_name(path, text):
                 result.matches[path] = ""
             if child.stat is not None and child.stat.num_children:
                 pages.append((path, None))
@@ -73,6 +73,13 @@ async def search_subtree(
             pages.append((parent, page.cursor))
     result.is_complete = True
     return result
+
+
+def _matches_name(path: str, text: str) -> bool:
+    """Return whether a path has `text`, ending within its last name. Otherwise every descendant would match too."""
+    folded, needle = path.casefold(), text.casefold()
+    at = folded.rfind(needle)
+    return at >= 0 and at + len(needle) > folded.rindex("/") + 1
 
 
 async def _search_values(
@@ -88,7 +95,7 @@ async def _search_values(
 
 def _match_values(values: dict[str, bytes | None], needle: str, result: SearchResult) -> None:
     for path, data in values.items():
-        content = _decompress(data or b"")
+        content = None if data is None else _decompress(data)
         if content is None:
             result.skipped += 1
             continue

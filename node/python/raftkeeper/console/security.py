@@ -84,7 +84,7 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
         if is_change and is_htmx(request):
             # Leaving the page would discard what the user has typed into the dialog.
             hint = "Copy what you have typed, and sign in with a new link."
-            raise PageError(401, "You are signed out", "Nothing was changed.", hint)
+            raise PageError(401, "You are signed out", "The console ignored this request.", hint)
         wanted = request.raw_path.partition("?")[2]
         wanted = f"{page}?{wanted}" if wanted else page
         login = link("login", next=wanted if SHARED_PAGE.fullmatch(wanted) else None)

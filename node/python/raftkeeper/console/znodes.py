@@ -93,8 +93,8 @@ class SessionPool:
                     session.abort()
                     raise
         except ConnectionLost, TimeoutError:
-            message = "the member did not respond, so a change may or may not have been applied"
-            raise ZnodeError(wire.CONNECTION_LOSS, message=message) from None
+            error = ZnodeError(wire.CONNECTION_LOSS, message="the member did not respond")
+            raise error.unanswered() from None
 
     async def close(self) -> None:
         await asyncio.gather(*(entry.stack.aclose() for entry in self._sessions.values()))

@@ -54,11 +54,14 @@ _RANDOM_UUID = re.compile(
 )
 """The name of a participant in Curator's and kazoo's double barriers."""
 _LOCK_WORDS = re.compile(
-    r"(?<![a-z])((read|write|rw?|w)?lock|mutex|latch|lease|leader|elect|(leader)?election|candidate)(e?s)?(?![a-z])"
-    r"|(?<![a-z])(read|write|n|x)[-_][^/]*$",
+    r"(?<![a-z])((read|write|rw?|w)?lock|mutex|latch|leader|elect|(leader)?election|candidate)(e?s)?(?![a-z])"
+    r"|(?<![a-z])(read|write|n|x)[-_][^/]*$|(?<![a-z])lease[-_]?[0-9]{10}$",
     re.IGNORECASE,
 )
-"""The words in the paths of locks and elections. ZooKeeper's own recipes use the prefixes `n_` and `x-`."""
+"""The words in the paths of locks and elections. ZooKeeper's own recipes use the prefixes `n_` and `x-`.
+
+Registries have leases too, so that word counts only as the prefix of the sequence number.
+"""
 _SHARED_SUFFIXES = ("__READ__", "__rlock__", "read-", "lease-")
 
 
@@ -120,6 +123,19 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
         other_watches=others[:limit],
         notes=notes,
     )
+
+
+def may_have_contenders(children: Sequence[Child]) -> bool:
+    """Return whether some children of a znode look like the queue of a lock, or the leases of a semaphore."""
+    return _is_curator_semaphore(children) or any(
+        child.kind == "ephemeral"
+        and (_SEQUENTIAL.fullmatch(child.name) or _KAZOO_LEASE.fullmatch(child.name))
+        for child in children
+    )
+
+
+def _is_curator_semaphore(children: Sequence[Child]) -> bool:
+    return {child.name for child in children} in ({"leases"}, {"leases", "locks"})
 
 
 def _is_contender(members: Members, path: str) -> bool:
@@ -313,7 +329,7 @@ def _find_semaphore(members: Members, path: str, children: Sequence[Child]) -> Q
     if has_lease_names and _has_kazoo_queue(members, path):
         leases = _owned_children(path, children)
         waiters = queue_at(path + _KAZOO_QUEUE)
-    elif {child.name for child in children} in ({"leases"}, {"leases", "locks"}):
+    elif _is_curator_semaphore(children):
         leases, waiters = (queue_at(posixpath.join(path, name)) for name in ("leases", "locks"))
         # Curator's first waiter creates its lease, and then waits until it is within the limit.
         if leases and waiters and leases[-1].session_id == waiters[0].session_id:

@@ -249,3 +249,55 @@ def test_large_delete_names_its_lock_and_its_transactions_first(
     dialog.get_by_role("button", name="Delete 5,000 znodes").click()
     expect(page.get_by_text("Deleted /large and 4,999 descendants.")).to_be_visible()
     assert not client.exists("/large")
+
+
+def test_untouched_base64_is_neither_compressed_nor_stored_as_text(
+    page: Page, client: KazooClient
+) -> None:
+    client.create("/blob", b"\0\xff")
+    dialog = open_dialog(page, "/blob", "Edit value")
+    dialog.get_by_label("Encoding").select_option("gzip")
+    dialog.get_by_role("button", name="Save", exact=True).click()
+    expect(dialog).to_contain_text("only text can be compressed")
+    client.set("/blob", b"theirs")
+    dialog.get_by_label("Encoding").select_option("base64")
+    dialog.get_by_role("button", name="Save", exact=True).click()
+    expect(dialog).to_contain_text("Another client saved version 1")
+    dialog.get_by_label("Encoding").select_option("text")
+    dialog.get_by_role("button", name="Overwrite version 1").click()
+    expect(page.get_by_text("Saved the value.")).to_be_visible()
+    assert client.get("/blob")[0] == b"\0\xff"
+
+
+@pytest.fixture
+def low_page(page: Page) -> Iterator[Page]:
+    page.set_viewport_size({"width": 1366, "height": 640})
+    yield page
+    page.set_viewport_size(DESKTOP)
+
+
+def test_refused_deletion_is_in_view_in_a_low_window(low_page: Page, client: KazooClient) -> None:
+    for number in range(20):
+        client.create(f"/low/{number}", makepath=True)
+    dialog = open_dialog(low_page, "/low", "Delete…")
+    client.create("/low/late")
+    dialog.get_by_label("Type the number").fill("21")
+    dialog.get_by_role("button", name="Delete 21 znodes").click()
+    expect(dialog.get_by_role("button", name="Delete 22 znodes")).to_be_enabled()
+    expect(dialog.get_by_text("Nothing was deleted")).to_be_in_viewport(ratio=1)
+
+    # An error keeps the form, and replaces only the refusal.
+    client.delete("/low", recursive=True)
+    dialog.get_by_label("Type the number").fill("22")
+    dialog.get_by_role("button", name="Delete 22 znodes").click()
+    expect(dialog.get_by_text("The znode does not exist")).to_be_in_viewport(ratio=1)
+
+
+def test_conflict_is_in_view_in_a_low_window(low_page: Page, client: KazooClient) -> None:
+    client.create("/low-value", b"first")
+    dialog = open_dialog(low_page, "/low-value", "Edit value")
+    client.set("/low-value", b"theirs\n" * 30)
+    dialog.get_by_label("Line endings").select_option("crlf")
+    dialog.get_by_role("button", name="Save", exact=True).click()
+    expect(dialog.get_by_role("button", name="Overwrite version 1")).to_be_enabled()
+    expect(dialog.get_by_text("Another client saved")).to_be_in_viewport(ratio=1)

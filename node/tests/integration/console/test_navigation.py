@@ -215,6 +215,7 @@ def test_page_of_an_outage_returns_with_the_member(page: Page, node: Node) -> No
     node.kill()
     try:
         expect(outage).to_be_visible()
+        expect(page.get_by_text("No response from member 1.")).to_be_visible()
     finally:
         node.start()
     expect(outage).to_be_hidden()

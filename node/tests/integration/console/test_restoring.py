@@ -1,38 +1,24 @@
 """Browser tests of the history page and the restore dialog, behind a forwarded port with TLS."""
 
-import asyncio
-import threading
+import re
+import shlex
 from collections.abc import Iterator
-from contextlib import contextmanager
+from urllib.parse import urlencode
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.security import CREATOR_ALL_ACL
+from kazoo.security import CREATOR_ALL_ACL, make_acl
 from playwright.sync_api import expect
 
 from harness.cluster import Node
 from harness.command import run_command
 from harness.console import run_console
 from harness.deleted_subtree import owner_client
-from harness.tcp_proxy import TcpProxy
+from harness.tcp_proxy import TcpProxy, in_thread
 
 from .browser import DESKTOP, Tab, launch_chromium
 
 pytestmark = pytest.mark.slow
-
-
-@contextmanager
-def forwarded(host: str, port: int) -> Iterator[TcpProxy]:
-    loop, proxy = asyncio.new_event_loop(), TcpProxy((host, port))
-    thread = threading.Thread(target=loop.run_forever)
-    thread.start()
-    try:
-        yield asyncio.run_coroutine_threadsafe(proxy.__aenter__(), loop).result()
-    finally:
-        asyncio.run_coroutine_threadsafe(proxy.close(), loop).result()
-        loop.call_soon_threadsafe(loop.stop)
-        thread.join()
-        loop.close()
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +29,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 @pytest.fixture(scope="module")
 def proxy(node: Node) -> Iterator[TcpProxy]:
-    with forwarded(node.host, node.tls_port) as proxy:
+    with in_thread(TcpProxy((node.host, node.tls_port))) as proxy:
         yield proxy
 
 
@@ -113,7 +99,9 @@ def test_user_chooses_between_the_values_of_a_recreated_znode(
     client.delete("/app", recursive=True)
     tab.open("history?path=/app")
     expect(tab.rows("Deletions")).to_contain_text(["Unclear start"])
-    expect(tab.rows("Deletions")).to_contain_text(["the earlier state of 1 znode (/app/db)"])
+    expect(
+        tab.rows("Deletions").filter(has_text="raftkeeper restore /app --deletion")
+    ).to_have_count(2)
     expect(tab.page.get_by_role("button", name="Restore…")).to_have_count(0)
     tab.review("restore-ambiguous")
     restored = tab.rows("Values").filter(has_text="/app/db")
@@ -126,6 +114,74 @@ def test_user_chooses_between_the_values_of_a_recreated_znode(
     tab.click("Restore", "button")
     expect(tab.page.get_by_text("Restored 2 znodes")).to_be_visible()
     assert client.get("/app/db")[0] == b"second value"
+
+
+def test_starts_claim_nothing_that_only_their_previews_can_tell(
+    tab: Tab, client: KazooClient, node: Node
+) -> None:
+    for child in ("a", "b"):
+        client.create(f"/busy/{child}", makepath=True)
+    with owner_client(node.address) as application:
+        for number in range(18):
+            application.create("/busy/flag", b"%d" % number)
+            client.delete("/busy/flag")
+        application.create("/busy/flag", b"last")
+    client.delete("/busy", recursive=True)
+    tab.open("history?path=/busy")
+    summary, latest = tab.rows("Deletions").first, tab.rows("Deletions").nth(1)
+    expect(summary.get_by_role("cell").nth(1)).to_have_text("At least 4")
+    expect(latest).to_contain_text(f"From {summary.locator('time').inner_text()}")
+    for start in tab.rows("Deletions").all()[1:]:
+        expect(start).to_have_text(
+            re.compile(r"^\s*From [\d :.-]+…\s*raftkeeper restore /busy --deletion 0x\w+-0x\w+\s*$")
+        )
+    tab.page.get_by_role("button", name="From ").last.click()
+    expect(tab.rows("Affected znodes")).to_have_count(4)
+
+
+def test_parent_that_gets_only_its_acl_back_can_still_be_overwritten(
+    tab: Tab, client: KazooClient
+) -> None:
+    client.create("/vault", b"former", acl=CREATOR_ALL_ACL)
+    for number in range(12):
+        client.create(f"/vault/{number}", acl=CREATOR_ALL_ACL)
+    client.delete("/vault", recursive=True)
+    client.create("/vault", b"recreated")
+    tab.page.set_viewport_size({"width": 1280, "height": 800})
+    tab.open("history?path=/vault")
+    tab.click("Restore…", "button")
+    expect(tab.rows("Affected znodes").first).to_contain_text("Restore the former ACL")
+    expect(tab.page.get_by_role("button", name="Also overwrite")).to_be_in_viewport(ratio=1)
+    tab.page.set_viewport_size(DESKTOP)
+    tab.click("Restore", "button")
+    expect(tab.page.get_by_role("heading", name="Partly restored /vault")).to_be_visible()
+    expect(tab.page.get_by_text("and not the former data")).to_contain_text("(/vault)")
+    tab.page.get_by_role("button", name="Also overwrite").click()
+    expect(tab.rows("Affected znodes")).to_have_count(1)
+    tab.click("Restore", "button")
+    expect(tab.page.get_by_text("Restored 1 znode under")).to_be_visible()
+    assert client.get("/vault")[0] == b"former"
+
+
+def test_restore_that_needs_former_acls_shows_its_command(
+    tab: Tab, client: KazooClient, node: Node
+) -> None:
+    client.create(
+        "/it's/key",
+        b"former",
+        acl=[*CREATOR_ALL_ACL, make_acl("ip", "192.0.2.1", read=True)],
+        makepath=True,
+    )
+    client.delete("/it's/key")
+    client.create("/it's/key", acl=[*CREATOR_ALL_ACL, make_acl("ip", "192.0.2.2", read=True)])
+    client.delete("/it's", recursive=True)
+    tab.open("history?" + urlencode({"path": "/it's"}))
+    tab.page.get_by_role("button", name="From ").last.click()
+    command = tab.page.get_by_role("dialog").locator(".command").inner_text()
+    assert re.search(r"--deletion 0x\w+-0x\w+ --former-acls$", command)
+    access = (f"--endpoints={node.host}:{node.admin_port}", "--yes")
+    run_command(*shlex.split(command)[1:], *access)
+    assert client.get("/it's/key")[0] == b"former"
 
 
 def test_newer_znodes_are_named_and_their_deletion_is_counted(

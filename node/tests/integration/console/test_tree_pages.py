@@ -3,17 +3,16 @@
 import gzip
 import html
 import re
-import urllib.error
 from collections.abc import Iterator
-from urllib.parse import urlencode
+from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.security import make_acl, make_digest_acl
+from kazoo.security import make_acl, make_digest_acl, make_digest_acl_credential
 
 from harness.cluster.node import Node
 from harness.console import run_console
-from harness.console_client import ConsoleClient
+from harness.console_client import Visitor, field, text_of
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
@@ -23,34 +22,6 @@ from raftkeeper.console.pages.tree import PAGE_SIZE
 from raftkeeper.console.search import MATCHES_MAX
 from raftkeeper.console.znodes import SessionPool, Znodes
 from raftkeeper.protocol import wire
-
-
-class Visitor:
-    """An HTTP client that is signed in to the console. Its methods return the page even for an error status."""
-
-    def __init__(self, link: str) -> None:
-        self._client = ConsoleClient(link)
-        self._csrf = field(self._client.first_page, "csrf")
-
-    def get(self, page: str, **query: str) -> str:
-        return self._open(f"{page}?{urlencode(query)}" if query else page, None)
-
-    def post(self, page: str, path: str, **form: str) -> str:
-        data = urlencode({"csrf": self._csrf, **form}).encode()
-        return self._open(f"{page}?{urlencode({'path': path})}", data)
-
-    def _open(self, target: str, data: bytes | None) -> str:
-        try:
-            return self._client.fetch(f"/{target}", data)
-        except urllib.error.HTTPError as error:
-            response = error
-        with response:
-            assert response.status != 500
-            return response.read().decode()
-
-
-def field(page: str, name: str) -> str:
-    return html.unescape(re.findall(f'name="{name}" value="(.*?)"', page, re.DOTALL)[0])
 
 
 def seen(page: str) -> dict[str, str]:
@@ -119,9 +90,84 @@ def test_acl_change_is_saved_only_after_its_diff_is_confirmed(
     reviewed = field(page, "reviewed")
     visitor.post("acl", "/reviewed", acl=reviewed, reviewed=reviewed, **opened)
     assert client.get_acls("/reviewed")[0][0].acl_list == ["READ", "ADMIN"]
+    repeated = visitor.post("acl", "/reviewed", acl=reviewed, reviewed=reviewed, **opened)
+    assert "already has this ACL" in repeated
+    other = "world:anyone:rwa"
     assert "Another client changed" in visitor.post(
-        "acl", "/reviewed", acl=reviewed, reviewed=reviewed, **opened
+        "acl", "/reviewed", acl=other, reviewed=other, **opened
     )
+
+
+def test_review_of_an_acl_names_an_unknown_scheme(visitor: Visitor, client: KazooClient) -> None:
+    client.create("/typo")
+    opened = seen(visitor.get("acl", path="/typo"))
+    page = visitor.post("acl", "/typo", acl="world:anyone:a\nwrold:anyone:r", **opened)
+    assert "wrold:anyone:r has an unknown scheme" in page
+
+
+def test_repeated_save_blames_no_other_client(visitor: Visitor, client: KazooClient) -> None:
+    client.create("/repeated")
+    opened = seen(visitor.get("edit", path="/repeated"))
+    visitor.post("edit", "/repeated", value="mine", **opened)
+    page = visitor.post("edit", "/repeated", value="mine", **opened)
+    assert "already has this value, as version 1" in page
+
+
+def test_new_child_is_prefilled_with_an_acl_that_can_be_written(
+    node: Node, client: KazooClient
+) -> None:
+    own = make_digest_acl("ann", "secret", read=True, create=True)
+    client.create("/masked", acl=[own, make_digest_acl("bob", "hidden", all=True)])
+    with run_console(node, "--auth=digest:ann:secret") as next_link:
+        visitor = Visitor(next_link())
+        page = text_of(visitor.get("create", path="/masked"))
+        assert "omits those entries of the parent" in page
+        (prefilled,) = re.findall(r"digest:\S+", page)
+        assert prefilled == f"digest:{own.id.id}:cr"
+        assert "Created /masked/child" in visitor.post(
+            "create", "/masked", name="child", acl=prefilled
+        )
+
+
+def test_search_finds_a_path_but_not_its_descendants(visitor: Visitor, client: KazooClient) -> None:
+    client.create("/sought/Path/below", makepath=True)
+    page = text_of(visitor.get("search-content", path="/", text="/sought/path"))
+    assert page.startswith("1 match ")
+    assert "/sought/Path" in page
+
+
+def test_search_does_not_count_confined_values_as_searched(tmp_path: Path) -> None:
+    (tmp_path / "reader").write_text("a token that may only read")
+    (tmp_path / "applications").write_text("/app ip:192.0.2.1\n")
+    files = {
+        "admin_reader_token_file": tmp_path / "reader",
+        "auth_applications_file": tmp_path / "applications",
+    }
+    digest = make_digest_acl_credential("super", "secret")
+    with Node(admin=True, auth_super_digest=digest, **files) as node:
+        with kazoo_client(node.address, auth_data=[("digest", "super:secret")]) as client:
+            client.create("/app/password", b"needle", makepath=True)
+        with run_console(node, f"--token-file={tmp_path / 'reader'}") as next_link:
+            visitor = Visitor(next_link())
+            page = text_of(visitor.get("search-content", path="/app", text="needle", values="on"))
+    assert "Searched the names of 1 znode, and the values of 0" in page
+    assert "Skipped the values of 1 unreadable" in page
+
+
+def test_semaphore_has_a_lock_card(visitor: Visitor, client: KazooClient) -> None:
+    with client.Semaphore("/semaphore", max_leases=2):
+        assert "1 holder, 0 waiters" in visitor.get("tree", path="/semaphore")
+
+
+def test_registry_with_leases_has_no_holder(visitor: Visitor, client: KazooClient) -> None:
+    client.create("/services/lease-api/instance-", ephemeral=True, sequence=True, makepath=True)
+    assert "Holder" not in visitor.get("tree", path="/services/lease-api")
+
+
+def test_closing_an_ended_session_names_the_page_with_its_cause(visitor: Visitor) -> None:
+    page = visitor.get("close", id="0x1234567890abcdef")
+    assert "the Ended tab" in page
+    assert "/v1/" not in page
 
 
 def test_value_that_the_member_would_not_accept_is_refused_with_the_room(

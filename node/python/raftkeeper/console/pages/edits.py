@@ -8,7 +8,7 @@ from typing import Final
 from aiohttp import web
 
 from raftkeeper.client.errors import ClientError, ZnodeError
-from raftkeeper.client.outcome import DELETES, Outcome
+from raftkeeper.client.outcome import DELETES
 from raftkeeper.client.znodes.deletion import (
     Limits,
     Stopped,
@@ -17,18 +17,22 @@ from raftkeeper.client.znodes.deletion import (
     plan_deletion,
 )
 from raftkeeper.client.znodes.subtree import ReadOptions, Sender
-from raftkeeper.console.acls import expand_auth, format_acl, parse_acl
+from raftkeeper.console.acls import check_schemes, expand_auth, format_acl, parse_acl, unmask_own
 from raftkeeper.console.context import (
     CONSOLE,
+    SIGN_IN,
     PageError,
+    begin_confirmation,
     read_form,
     read_path,
     read_seen,
     znodes_of,
 )
 from raftkeeper.console.editing import (
+    BASE64,
     VALUE_BYTES_MAX,
     Editable,
+    fingerprint,
     from_editable,
     to_comparable,
     to_editable,
@@ -38,6 +42,7 @@ from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.console.znodes import Znodes
 from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.acls import is_masked
 from raftkeeper.protocol.paths import child_path, parent_of, why_invalid
 from raftkeeper.protocol.plans import Plan
 from raftkeeper.protocol.transactions import Seen
@@ -49,8 +54,11 @@ DELETED_ZNODES_MAX: Final = 100_000
 """Maximum size of a subtree to delete, because the console holds its plan in memory."""
 CONFLICT_LINES_MAX: Final = 20_000
 """Maximum length of the difference after a conflict, which a browser still shows promptly."""
-VALUE_FIELDS: Final = ("value", "encoding", "newline")
+VALUE_FIELDS: Final = ("value", "encoding", "newline", "binary")
 RECREATED: Final = "Another client deleted this znode and created it again while you were editing."
+MASKED: Final = (
+    "The ACL below omits those entries of the parent whose password hash you may not read."
+)
 
 routes = web.RouteTableDef()
 
@@ -60,9 +68,17 @@ async def show_create(request: web.Request) -> web.Response:
     path = read_path(request)
     # Prefill the form with the parent's ACL, so that by default a new znode is as protected as its
     # parent.
-    acl, _ = await znodes_of(request).read_acl(path)
+    znodes = znodes_of(request)
+    inherited, _ = await znodes.read_acl(path)
+    acl, problem = inherited, ""
+    if any(map(is_masked, inherited)):
+        acl = unmask_own(
+            inherited, await znodes.read_identities(await znodes.read_digest_algorithm())
+        )
+    if len(acl) < len(inherited):
+        problem = MASKED
     form = {"name": "", **asdict(Editable("")), "acl": format_acl(acl) or ""}
-    return render(request, "dialogs/create.html", path=path, form=form, problem="")
+    return render(request, "dialogs/create.html", path=path, form=form, problem=problem)
 
 
 @routes.post("/create")
@@ -118,7 +134,13 @@ async def edit(request: web.Request) -> web.Response:
             problem = f"Another client saved version {stat.version} while you were editing."
             if stat.czxid != seen.czxid:
                 problem = RECREATED
+            elif current == data:
+                # The response to an earlier attempt may have been lost.
+                notice = f"The znode already has this value, as version {stat.version}."
+                return redirect(request, link("tree", path=path), notice)
             form |= _as_fields(Seen.of(stat))
+            if form["encoding"] == BASE64:
+                form["binary"] = fingerprint(form["value"])
             diff = await asyncio.to_thread(
                 diff_lines, to_comparable(current), to_comparable(data), CONFLICT_LINES_MAX
             )
@@ -151,6 +173,9 @@ async def change_acl(request: web.Request) -> web.Response:
         # No transaction can set an ACL, so the czxid is compared just before the write.
         if seen.czxid != stat.czxid:
             problem = RECREATED
+        elif seen.version != stat.aversion and current == acl:
+            # The response to an earlier attempt may have been lost.
+            return redirect(request, link("tree", path=path), "The znode already has this ACL.")
         elif seen.version != stat.aversion:
             problem = "Another client changed the ACL while you were editing."
         elif form["reviewed"].splitlines() == form["acl"].splitlines():
@@ -165,18 +190,35 @@ async def change_acl(request: web.Request) -> web.Response:
 
 @routes.get("/delete")
 async def show_delete(request: web.Request) -> web.Response:
-    return await _delete(request, None)
+    plan, _ = await _plan_deletion(request)
+    return _show_deletion(request, plan)
 
 
 @routes.post("/delete")
 async def delete(request: web.Request) -> web.Response:
     """Execute the plan that the dialog showed. If the plan has changed, show the new one instead."""
-    return await _delete(request, await read_form(request, "plan", "confirm"))
+    form = await read_form(request, "plan", "confirm")
+    preview = begin_confirmation(request, form["plan"], DELETES)
+    plan, limits = await _plan_deletion(request)
+    path, total = read_path(request), len(plan.steps)
+    if form["plan"] != plan.digest:
+        return _show_deletion(request, plan, preview.explain_change(plan))
+    if total > 1 and form["confirm"].strip().replace(",", "") != str(total):
+        return _show_deletion(request, plan, f"Type {total:,} to confirm.")
+    outcome = preview.begin()
+    try:
+        await znodes_of(request).run_blocking(
+            lambda sender: execute_deletion(sender, plan, limits, outcome)
+        )
+    except Stopped as error:
+        rest, _ = await _plan_deletion(request)
+        return _show_deletion(request, rest, outcome.explain(f"{error}. Check the new plan."))
+    notice = f"Deleted {shorten(path)}"
+    notice += f" and {count(outcome.made - 1, 'descendant')}." if outcome.made > 1 else "."
+    return redirect(request, link("tree", path=parent_of(path)), notice)
 
 
-async def _delete(
-    request: web.Request, form: dict[str, str] | None, problem: str = ""
-) -> web.Response:
+async def _plan_deletion(request: web.Request) -> tuple[Plan, Limits]:
     path, znodes, console = read_path(request), znodes_of(request), request.app[CONSOLE]
     limits = Limits(await znodes.describe_server())
 
@@ -192,28 +234,19 @@ async def _delete(
         raise PageError(
             400, "The subtree is too large to delete here", "Use `raftkeeper delete --recursive`."
         )
-    plan = await znodes.run_blocking(make_plan)
-    total = len(plan.steps)
-    if form is not None and form["plan"] != plan.digest:
-        problem = "Nothing was deleted, because the subtree has changed. Check the new plan."
-    elif form is not None and total > 1 and form["confirm"].strip().replace(",", "") != str(total):
-        problem = f"Type {total:,} to confirm."
-    elif form is not None:
-        outcome = Outcome(DELETES)
-        try:
-            await znodes.run_blocking(
-                lambda sender: execute_deletion(sender, plan, limits, outcome)
-            )
-        except Stopped as error:
-            return await _delete(request, None, outcome.explain(str(error)))
-        notice = f"Deleted {shorten(path)}"
-        notice += f" and {count(total - 1, 'descendant')}." if total > 1 else "."
-        return redirect(request, link("tree", path=parent_of(path)), notice)
+    return await znodes.run_blocking(make_plan), limits
+
+
+def _show_deletion(request: web.Request, plan: Plan, problem: str = "") -> web.Response:
+    request.app[CONSOLE].previews.add(request[SIGN_IN], plan, DELETES)
+    path = read_path(request)
     return render(request, "dialogs/delete.html", path=path, plan=plan, problem=problem)
 
 
 def _read_editor(form: dict[str, str]) -> Editable:
-    return Editable(form["value"].replace("\r\n", "\n"), form["encoding"], form["newline"])
+    return Editable(
+        form["value"].replace("\r\n", "\n"), form["encoding"], form["newline"], form["binary"]
+    )
 
 
 async def _read_acl_editor(
@@ -222,6 +255,7 @@ async def _read_acl_editor(
     """Return the entries that the user typed and those to write, and put the latter into the form."""
     algorithm = await znodes.read_digest_algorithm()
     typed = parse_acl(form["acl"], algorithm)
+    check_schemes(typed)
     acl = expand_auth(typed, await znodes.read_identities(algorithm))
     form["acl"] = format_acl(acl) or form["acl"]
     return typed, acl

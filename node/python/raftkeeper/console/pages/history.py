@@ -9,18 +9,27 @@ from typing import Final, get_args
 from aiohttp import web
 
 from raftkeeper.client.admin import AdminClient
-from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError, read_form, read_path
+from raftkeeper.client.outcome import CHANGES
+from raftkeeper.console.context import (
+    CONSOLE,
+    SIGN_IN,
+    PageError,
+    begin_confirmation,
+    read_form,
+    read_path,
+)
 from raftkeeper.console.formats import shorten
 from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.history.changes import read_history
 from raftkeeper.history.earlier import load_point
-from raftkeeper.history.model import HistoryError, Point, ZxidRange
-from raftkeeper.history.restore import Restore
+from raftkeeper.history.model import Earlier, HistoryError, Point, ZxidRange
+from raftkeeper.history.restore import FindTarget, Restore
 from raftkeeper.history.sources import EnsembleSource
 from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.text.shell_commands import join_command
 from raftkeeper.text.wording import count
 from raftkeeper.transfer.findings import SubtreeRestore
-from raftkeeper.transfer.subtree_merge import Mode, OpenParents
+from raftkeeper.transfer.subtree_merge import AclConflict, Mode, OpenParents
 
 ADMIN_TIMEOUT_S: Final = 60.0
 QUEUE_TIMEOUT_S: Final = 60.0
@@ -46,7 +55,9 @@ async def show_history(request: web.Request) -> web.Response:
 async def show_changes(request: web.Request) -> web.Response:
     path = read_path(request)
     history = await _replay(request, partial(read_history, path=path))
-    return render(request, "history_content.html", path=path, history=history)
+    return render(
+        request, "history_content.html", path=path, history=history, format_command=_format_command
+    )
 
 
 @routes.get("/restore")
@@ -66,7 +77,7 @@ def _parse_point(fields: Mapping[str, str]) -> Point | ZxidRange:
     try:
         if "deletion" in fields:
             return ZxidRange.parse(fields["deletion"])
-        if text.startswith("0x"):
+        if text.startswith("0x") or text.isdecimal():
             return Point.parse_zxid(text)
         # Every page shows its times in UTC.
         return Point.parse_time(text, SystemClock.wall_ms(), assumes_utc=True)
@@ -77,30 +88,39 @@ def _parse_point(fields: Mapping[str, str]) -> Point | ZxidRange:
 async def _restore(
     request: web.Request, fields: Mapping[str, str], digest: str | None
 ) -> web.Response:
+    preview = None if digest is None else begin_confirmation(request, digest, CHANGES)
     path, point = read_path(request), _parse_point(fields)
     mode: Mode = next((one for one in get_args(Mode) if one == fields.get("mode")), "create")
     client = request.app[CONSOLE].options.client
     identities = client.identities + request[SIGN_IN].identities
     problem = ""
 
-    def run(source: EnsembleSource) -> Restore:
+    def make_plan(earlier: Earlier, find_target: FindTarget, closed: frozenset[str]) -> Restore:
         nonlocal problem
+        try:
+            return Restore(earlier, find_target, mode, closed_parents=closed)
+        except HistoryError as error:
+            if not isinstance(cause := error.__cause__, AclConflict):
+                raise
+            if isinstance(cause, OpenParents) and cause.needs_overwrite and not closed:
+                # An error page could not offer the way out.
+                problem = OPEN_PARENTS.format(shorten(", ".join(sorted(cause.parents))))
+                return make_plan(earlier, find_target, cause.parents)
+            state = point if isinstance(point, ZxidRange) else earlier.zxid
+            options = [cause.option] if mode == "create" else [f"--{mode}", cause.option]
+            command = _format_command(path, state, *options)
+            raise PageError(
+                409, "An ACL prevents the restore", str(error), error.hint, command
+            ) from error
+
+    def run(source: EnsembleSource) -> Restore:
         find_target = partial(
             source.client_target, identities, client.tls, addresses=client.addresses
         )
         with load_point(source, path, point) as earlier:
-            try:
-                planned = Restore(earlier, find_target, mode)
-            except HistoryError as error:
-                if not (
-                    isinstance(cause := error.__cause__, OpenParents) and cause.needs_overwrite
-                ):
-                    raise
-                # An error page could not offer the way out.
-                problem = OPEN_PARENTS.format(shorten(", ".join(sorted(cause.parents))))
-                planned = Restore(earlier, find_target, mode, closed_parents=cause.parents)
-            if planned.plan.digest == digest:
-                planned.execute()
+            planned = make_plan(earlier, find_target, frozenset())
+            if preview and planned.plan.digest == digest:
+                planned.execute(preview.begin())
             else:
                 planned.check_memory()
         return planned
@@ -110,9 +130,18 @@ async def _restore(
     if report.applied and not planned.plan.warnings:
         message = f"{_describe_result(report)} under {shorten(path)}."
         return redirect(request, link("tree", path=path), message)
-    if digest is not None and not report.applied:
-        problem = "Nothing was restored, because the subtree has changed. Check the new plan."
-    return _render_dialog(request, planned, point, mode, "" if report.applied else problem)
+    if report.applied:
+        return _render_dialog(request, planned, point, mode, "")
+    if preview:
+        problem = f"{preview.explain_change(planned.plan)} {problem}".rstrip()
+    request.app[CONSOLE].previews.add(request[SIGN_IN], planned.plan, CHANGES)
+    return _render_dialog(request, planned, point, mode, problem)
+
+
+def _format_command(path: str, state: ZxidRange | int, *options: str) -> str:
+    """Return the command that undoes a deletion, or restores the state at a zxid."""
+    chosen = ("--deletion", str(state)) if isinstance(state, ZxidRange) else ("--zxid", hex(state))
+    return join_command(["raftkeeper", "restore", path, *chosen, *options])
 
 
 def _render_dialog(

@@ -19,7 +19,7 @@ from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.console.search import search_subtree
 from raftkeeper.console.values import ShownValue, show_value
 from raftkeeper.diagnostics import Diagnostics
-from raftkeeper.diagnostics.locks import CHILDREN_EXAMINED_MAX
+from raftkeeper.diagnostics.locks import CHILDREN_EXAMINED_MAX, may_have_contenders
 from raftkeeper.diagnostics.reports import ChildrenReport, LockReport
 from raftkeeper.diagnostics.sessions import parse_address, parse_id
 from raftkeeper.protocol.admin_models.fields import PAGE_ROWS_MAX
@@ -38,7 +38,6 @@ USAGE_ROWS: Final = 12
 USAGE_AGE_S_MAX: Final = 30.0
 """How long the result of a subtree size scan is cached. Scans are expensive because they visit every znode."""
 
-_SEQUENTIAL_NAME: Final = re.compile(r"\d{10}$")
 _SHORT_NUMBER: Final = re.compile(r"-?\d{1,10}")
 """A number that is more likely part of a name, such as a sequence number, than a session ID."""
 
@@ -85,10 +84,7 @@ async def show_znode(request: web.Request) -> web.Response:
         exists = error.code == "NO_AUTH"
         is_admin = exists and await _may_read_acl(request, path)
         return render(request, "tree_unavailable.html", path=path, exists=exists, is_admin=is_admin)
-    is_lock = any(
-        child.kind == "ephemeral" and _SEQUENTIAL_NAME.search(child.name)
-        for child in children.children
-    )
+    is_lock = may_have_contenders(children.children)
     lock = await asyncio.to_thread(diagnostics.lock, path, limit=5) if is_lock else None
     lock = lock if lock and lock.holders else None
     value = await _read_value(request, path, report.znode.stat.data_length)

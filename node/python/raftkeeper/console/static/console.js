@@ -114,6 +114,9 @@ function delayButtons() {
   }
 }
 
+// A refusal or a warning is at the top. The focus, or the position of the former step, could leave it out of view.
+dialog.addEventListener("htmx:afterSettle", () => dialog.scrollTo(0, 0));
+
 let hasTypedText = false;
 dialog.addEventListener("input", (event) => {
   if (event.target.tagName !== "TEXTAREA") return;
