@@ -35,6 +35,17 @@ INTRODUCTION = """\
 """
 
 ERRORS = """\
+## What a failure has changed
+
+If a recursive delete, `find --delete`, `apply`, `acl set --recursive` or a restore into a running ensemble fails, its
+message begins with how much it has changed. With `--json`, the object also has `changed`.
+
+| Message | `changed` | `code` |
+|---|---|---|
+| `nothing was deleted` | 0 | That of the cause |
+| `stopped after deleting 3,870 znodes` | 3870 | `INCOMPLETE` |
+| `the outcome is unknown, after deleting between 1,935 and 3,870 znodes` | null | `INCOMPLETE` |
+
 ## Errors in JSON
 
 With `--json`, a command that fails prints one object as the last line of standard error, also for invalid arguments.

@@ -22,6 +22,7 @@ PARTS = {
     "node/tests/faults/test_diagnosis_table.py": QUICK,
     "node/tests/faults/test_storage_crashes.py::test_durable_data_survives_an_error_in_any_io_operation": QUICK,
     "node/tests/integration": REST,
+    "node/tests/integration/outcomes": QUICK,
     "node/tests/integration/test_peers.py::test_members_reconnect_after_a_flipped_bit_in_a_length": QUICK,
     "node/tests/integration/test_three_nodes.py::test_writes_continue_after_the_leader_is_killed": QUICK,
     "node/tests/model": REST,
