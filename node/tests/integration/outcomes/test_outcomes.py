@@ -46,7 +46,7 @@ from .operations import (
 
 LOST, STOPPED, DENIED, CONCURRENT = FAULTS = ("lost", "stopped", "denied", "concurrent")
 OUTAGES = (LOST, STOPPED)
-QUICK_SEEDS = (0, 32, 23, 14)
+QUICK_SEEDS = (0, 31, 32, 23, 14)
 SEEDS = range(int(os.environ["OUTCOME_SEEDS"])) if "OUTCOME_SEEDS" in os.environ else QUICK_SEEDS
 SHORTEST_TIMEOUT_S = 0.1
 """How long a command waits for a stopped node. If a slow machine exceeds it, that is only another failure to report."""
