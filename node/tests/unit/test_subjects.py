@@ -9,7 +9,6 @@ AS_IN_JAVA = [
     ("CN = orders,OU = Big Data", "CN=orders,OU=Big Data"),
     ("cn=orders ; ou=data", "CN=orders,OU=data"),
     ('CN=a, O="Example, Inc."', r"CN=a,O=Example\, Inc."),
-    ('CN=" lead and trail "', r"CN=\ lead and trail\ "),
     ("CN=a + OU=b, O=c", "CN=a+OU=b,O=c"),
     ("CN=a=b#c", r"CN=a\=b\#c"),
     (r"CN=Zo\C3\AB", "CN=Zoë"),
@@ -30,3 +29,7 @@ def test_subject_is_normalized_once_and_for_all(written: str, expected: str) -> 
 @pytest.mark.parametrize("text", ["CN=a,", "CN=a,b", 'CN="a', "X=a", r"CN=\ff", "CN=a\\", "orders"])
 def test_other_text_is_left_as_it_is(text: str) -> None:
     assert normalize_subject(text) == text
+
+
+def test_quoted_spaces_are_kept_because_the_certificate_has_them() -> None:
+    assert normalize_subject('CN=" lead and trail "') == r"CN=\ lead and trail\ "
