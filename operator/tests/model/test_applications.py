@@ -70,5 +70,22 @@ def test_emptied_list_stays_while_the_only_pod_is_gone() -> None:
     assert world.revisions.good == "new"
     world.entries = ()
     world.kube.pods.clear()
+    run.step()
+    assert not world.stored.content.has_ended
     run.finish()
     assert world.desired.revision == "newest+list"
+
+
+def test_outdated_end_of_the_list_is_not_rolled_out() -> None:
+    run = start("new")
+    world = run.world
+    world.entries = ENTRIES[:1]
+    until(run, lambda: world.revisions.good == "new+list")
+    world.entries, world.requires_login = (), True
+    until(run, lambda: world.stored.content.has_ended)
+    world.requires_login = False
+    run.move("reject list", 0)
+    for _ in range(60):
+        run.step()
+        world.tick()
+    assert {pod.revision for pod in world.kube.pods.values()} == {"new+list"}
