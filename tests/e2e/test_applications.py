@@ -206,7 +206,7 @@ def test_application_keeps_its_znodes_in_a_cluster_that_is_restored_elsewhere(
         **spec, storage={"data": {"size": "1Gi"}, "retention": {"whenDeleted": "Delete"}}
     )
     wait_enforced(ensemble, 1)
-    Shell(provider, ensemble, "orders")("raftkeeper create /orders kept --acl auth::cdrwa")
+    Shell(provider, ensemble, "orders")("raftkeeper create /orders kept auth::cdrwa")
     make_backup(ensemble, "once", store.destination("zoo"))
     status = wait_for_backup(ensemble, "once")
     assert status["phase"] == "Succeeded", status
@@ -273,7 +273,7 @@ def test_applications_of_the_previous_release_keep_running_through_an_upgrade(
         load.start(ensemble.published_hosts(), images.NODE_IMAGE, rate=20, secret=secret)
     old = Shell(provider, ensemble, "orders")
     old(
-        "raftkeeper create /orders --acl auth::cdrwa; raftkeeper create /orders/a kept --acl auth::cdrwa"
+        "raftkeeper create /orders top auth::cdrwa; raftkeeper create /orders/a kept auth::cdrwa"
     )
 
     operator.install()

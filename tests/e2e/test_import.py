@@ -1,6 +1,7 @@
 """Tests of migrating from ZooKeeper with spec.bootstrap.import."""
 
 import re
+import shutil
 import time
 from collections.abc import Callable
 from functools import partial
@@ -107,10 +108,10 @@ def test_helm_does_not_revive_the_source_until_the_way_back(
         assert reasons == ["SchedulingGated"] * zookeeper.REPLICAS
         return True
 
-    # Helm 4 applies on the server, and Helm 3 merges on the client.
-    for style in ("--force-conflicts", "--server-side=false"):
+    # The local cluster has Helm 3, and CI puts the newest one in PATH.
+    for helm in filter(all, (provider.helm, [shutil.which("helm")])):
         source.scale(0)
-        source.helm("upgrade", style)
+        source.upgrade(helm)
         ensemble.wait("the gate to hold ZooKeeper's pods", are_gated)
     ensemble.wait_settled(3)
 

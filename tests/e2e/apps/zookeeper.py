@@ -1,6 +1,7 @@
 """Runs Apache ZooKeeper as a three-pod StatefulSet, to serve as the source of the import tests."""
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 
 import yaml
@@ -78,13 +79,18 @@ class ZooKeeper:
             version = "apps/v1" if kind == "StatefulSet" else "v1"
             manifest = {"apiVersion": version, "kind": kind, "metadata": {"name": NAME}, **body}
             (self._chart / f"templates/{number}.yaml").write_text(yaml.safe_dump(manifest))
-        self.helm("install")
+        self._helm(self._provider.helm, "install")
         self.wait_for(REPLICAS)
 
-    def helm(self, *words: str) -> None:
-        """Run a Helm command on the release and its chart."""
+    def upgrade(self, helm: Sequence[object]) -> None:
+        """Upgrade the release to the same chart. Helm 3 merges on the client, and later versions on the server."""
+        is_helm_3 = run(*helm, "version", "--short").startswith("v3.")
+        flags = () if is_helm_3 else ("--server-side=true", "--force-conflicts")
+        self._helm(helm, "upgrade", *flags)
+
+    def _helm(self, helm: Sequence[object], *words: str) -> None:
         release = (NAME, self._chart, "--namespace", self._namespace)
-        run(*self._provider.helm, "--kubeconfig", self._provider.kubeconfig, *words, *release)
+        run(*helm, "--kubeconfig", self._provider.kubeconfig, *words, *release)
 
     def pods(self) -> list[Object]:
         return self._api.list("pods", self._namespace, f"app={NAME}")
