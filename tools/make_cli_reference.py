@@ -38,7 +38,8 @@ ERRORS = """\
 ## What a failure has changed
 
 If a recursive delete, `find --delete`, `apply`, `acl set --recursive` or a restore into a running ensemble fails, its
-message begins with how much it has changed. With `--json`, the object also has `changed`.
+message begins with how much it has changed. With `--json`, the object also has `changed`. The codes `INTERRUPTED`
+and `INTERNAL` take precedence over those below.
 
 | Message | `changed` | `code` |
 |---|---|---|

@@ -81,13 +81,19 @@ def endpoints(ensemble: AdminEnsemble) -> tuple[str, str]:
 
 
 def restore(
-    ensemble: AdminEnsemble, path: str, zxid: int, mode: Mode = "create", *, dry_run: bool = False
+    ensemble: AdminEnsemble,
+    path: str,
+    zxid: int,
+    mode: Mode = "create",
+    *,
+    dry_run: bool = False,
+    outcome: Outcome | None = None,
 ) -> SubtreeRestore:
     source = EnsembleSource(ensemble.client(timeout_s=60))
     with load_point(source, path, Point(zxid=zxid)) as earlier:
         planned = Restore(earlier, lambda purpose: source.client_target(purpose=purpose), mode)
         if not dry_run:
-            planned.execute(Outcome())
+            planned.execute(outcome or Outcome())
     return planned.report
 
 
@@ -340,6 +346,19 @@ def test_rerunning_an_interrupted_restore_completes_a_partial_value(
         restore(ensemble, "/largest", zxid)
         is_complete = read_subtree(client, "/largest")["/largest"][0] == value
         assert is_complete
+
+
+def test_value_that_is_half_restored_is_not_reported_as_nothing(
+    ensemble: AdminEnsemble, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with owner_client(ensemble.address) as client:
+        client.create("/halved")
+        zxid = client.set("/halved", bytes((1 << 20) - 64)).mzxid
+        client.delete("/halved")
+        interrupt_import(monkeypatch, APPEND, lambda: client.set("/halved", b"theirs"))
+        with pytest.raises(HistoryError, match="a client changed it"):
+            restore(ensemble, "/halved", zxid, outcome=(outcome := Outcome()))
+    assert outcome.changed is None
 
 
 @pytest.mark.parametrize("role", ["parent", "ancestor"])

@@ -1,13 +1,17 @@
 """Tests that a recursive delete removes exactly the znodes of its plan, or none."""
 
-from collections.abc import Iterator
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from uuid import uuid4
 
 import pytest
 
 from harness.cluster import Node
-from harness.command import run_command
+from harness.command import COMMAND_TIMEOUT_S, run_command
+from harness.tcp_proxy import RequestProxy, in_thread
 from raftkeeper.client.description import OTHER_SERVER, ServerDescription
 from raftkeeper.client.errors import ConnectionLost
 from raftkeeper.client.outcome import Outcome
@@ -20,6 +24,7 @@ from raftkeeper.client.znodes.deletion import (
     execute_deletion,
     plan_deletion,
 )
+from raftkeeper.protocol import wire
 from raftkeeper.protocol.acls import parse_acl_entry
 from raftkeeper.protocol.plans import EnsembleRef, Plan
 
@@ -128,6 +133,34 @@ def test_lost_response_is_never_reported_as_nothing_deleted(client: Client) -> N
         execute_deletion(client, planned, ATOMIC, outcome := Outcome())
     assert outcome.changed is None
     assert client.count_descendants("/app") == 0
+
+
+@pytest.mark.parametrize("options", ["", "--json"])
+def test_interrupted_deletion_says_how_much_it_has_deleted(
+    node: Node, client: Client, options: str
+) -> None:
+    transactions = 0
+
+    def interrupt_second(request: bytes, execute: Callable[[], bytes]) -> bytes | None:
+        nonlocal transactions
+        transactions += int.from_bytes(request[4:8], signed=True) == wire.MULTI
+        if transactions < 2:
+            return execute()
+        if transactions == 2:
+            transactions += 1
+            shell.send_signal(signal.SIGINT)
+        return None
+
+    with in_thread(RequestProxy((node.host, node.port))) as proxy:
+        proxy.intercept = interrupt_second
+        command = [
+            *(sys.executable, "-m", "raftkeeper", "shell", "-c", f"deleteall /app -b 4 {options}"),
+            *("--server", proxy.address + client.server_path("/")),
+        ]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as shell:
+            _, errors = shell.communicate(timeout=COMMAND_TIMEOUT_S)
+    assert "between 4 and 8 znodes: the command was interrupted" in errors
+    assert client.count_descendants("/app") == 7
 
 
 def test_lock_is_named_among_many_other_ephemeral_znodes(client: Client) -> None:

@@ -58,8 +58,13 @@ def reporting_outcome(wording: Wording = CHANGES) -> Iterator[Outcome]:
     try:
         yield outcome
     except KeyboardInterrupt:
+        report_failure(Failure.INTERRUPTED, outcome.explain(INTERRUPTED))
         if enclosing is None and not wants_json():
             print(outcome.explain(INTERRUPTED), file=sys.stderr, flush=True)
+        raise
+    except Exception as error:
+        if enclosing is None:
+            error.add_note(str(outcome))  # A bug is reported only by its traceback.
         raise
     # After a failure, it stays for the report.
     invocation.outcome = enclosing
@@ -140,7 +145,7 @@ def run_parser(command: Any, arguments: Sequence[str], name: str, **settings: ob
         report_failure(Failure.INTERNAL, with_outcome(repr(error)))
         return EXIT_FAILED
     if code == EXIT_INTERRUPTED:
-        report_failure(Failure.INTERRUPTED, with_outcome(INTERRUPTED))
+        report_failure(Failure.INTERRUPTED, INTERRUPTED)
     elif code == EXIT_FAILED:
         report_failure(Failure.FAILED, "the command failed; see its output")
     return code if isinstance(code, int) else EXIT_OK if code is None else EXIT_FAILED
