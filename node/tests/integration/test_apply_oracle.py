@@ -25,7 +25,7 @@ from raftkeeper.client.session import Server
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.protocol import wire
 
-SEEDS = range(int(os.environ.get("APPLY_SEEDS", "25")))
+SEEDS = range(int(os.environ.get("APPLY_SEEDS", "40")))
 SUPER = "super:secret"
 SUPER_DIGEST = make_digest_acl_credential("super", "secret")
 PASSWORDS = ["deploy:new", "deploy:old", "app:new", "app:old", "ops:new"]
@@ -134,7 +134,7 @@ def make_case(seed: int, large_bytes: int) -> Case:
     case = Case(top, rng.choice([top, f"{top}/app", f"{top}/app"]), passwords, flags)
     padding = "." * large_bytes * (rng.random() < 0.15)
     # Most files should be applied, and one unlucky ACL is enough for a refusal.
-    risk, drift = rng.choice([0, 0.1, 0.5]), rng.choice([0, 0.2, 0.6])
+    risk, drift = rng.choice([0, 0.1, 0.5]), rng.choice([0, 0.3, 0.8])
 
     def make_acl() -> Acl:
         if rng.random() < 0.2:
@@ -149,6 +149,14 @@ def make_case(seed: int, large_bytes: int) -> Case:
         return frozenset(
             entries | {(digest_of("deploy:new" if own else "ops:new"), own or "cdrwa")}
         )
+
+    def edit(acl: Acl) -> Acl:
+        """Change one entry, or replace it with another identity's, as most commits do."""
+        identity, letters = entry = rng.choice(sorted(acl))
+        if identity != digest_of("deploy:new") and rng.random() < 0.5:
+            return (acl - {entry}) | {(digest_of(rng.choice(PASSWORDS[1:])), letters)}
+        toggled = set(letters) ^ {rng.choice("cdrwa")}
+        return (acl - {entry}) | {(identity, "".join(one for one in "cdrwa" if one in toggled))}
 
     if case.root != top:
         case.live[top] = Znode("", make_acl())
@@ -168,7 +176,11 @@ def make_case(seed: int, large_bytes: int) -> Case:
             continue
         inherited = OPEN if is_root else case.wanted[parent].acl
         live = case.live.get(path)
-        acl = live.acl if live and rng.random() >= drift else rng.choice([inherited, make_acl()])
+        acl = (
+            live.acl
+            if live and rng.random() >= drift
+            else rng.choice([inherited, make_acl(), edit(live.acl if live else inherited)])
+        )
         if acl != inherited or rng.random() < 0.1:
             case.with_acl.add(path)
         value = live.value if live and rng.random() < 0.4 else f"new-value{path}{padding}"

@@ -298,6 +298,68 @@ def test_pipeline_without_the_admin_permission_trusts_only_its_own_hash(tree: Su
     assert tree.apply().stdout == "Made 1 change\n"
 
 
+def test_misspelled_identity_is_shown_before_it_locks_the_pipeline_out(tree: Subtree) -> None:
+    path = tree.client.create(f"{tree.root}/a", b"old", PRIVATE)
+    tree.describe(f"a: {fields('new', login('anm', 31))}")
+    assert "digest:anm:x:cdrwa" in tree.apply("--acls").stderr
+    assert tree.read(path) == (b"old", [OWNER], {})
+
+
+@pytest.mark.parametrize("permissions", [1, 2, 16])
+def test_reader_writer_or_admin_whom_the_file_removes_blocks_the_write(
+    tree: Subtree, permissions: int
+) -> None:
+    tree.client.create(f"{tree.root}/a", b"old", (OWNER, login("bob", permissions)))
+    tree.describe(f"a: {fields('new', OWNER)}")
+    assert "would be exposed" in tree.apply().stderr
+
+
+def test_file_with_masked_hashes_is_applied_by_an_admin(tree: Subtree) -> None:
+    tree.client.create(f"{tree.root}/a", b"old", PRIVATE)
+    tree.describe(f"a: {fields('new', AclEntry(31, 'digest', 'ann:x'))}")
+    assert tree.apply().stdout == "Made 1 change\n"
+
+
+def test_own_name_with_two_passwords_is_not_trusted(tree: Subtree) -> None:
+    tree.client.create(
+        f"{tree.root}/a", b"old", (login("ann", 3, "former"), AclEntry(3, "ip", "127.0.0.1"))
+    )
+    tree.describe(f"a: {fields('new', login('ann', 3), AclEntry(3, 'ip', '127.0.0.1'))}")
+    assert "masks the password hashes" in tree.apply().stderr
+
+
+@pytest.mark.parametrize(
+    ("live", "wanted", "child", "problem"),
+    [
+        (15, 31, "", "lack the admin permission"),
+        (31, 19, "a/new: x", "lack the create permission"),
+        (23, 31, "", ""),
+    ],
+)
+def test_step_is_judged_by_the_acl_that_it_will_meet(
+    tree: Subtree, live: int, wanted: int, child: str, problem: str
+) -> None:
+    tree.client.create(f"{tree.root}/a", b"old", (login("ann", live),))
+    tree.client.create(f"{tree.root}/a/extra")
+    tree.describe(
+        f"a: {fields('new', login('ann', wanted), login('bob', 1))}", *filter(None, [child])
+    )
+    result = tree.apply("--acls", "--prune")
+    assert problem in result.stderr
+    assert ("nothing was changed" in result.stderr) == bool(problem)
+    assert tree.client.exists(f"{tree.root}/a/extra") == bool(problem)
+
+
+def test_child_that_must_wait_is_judged_apart_from_its_sibling(tree: Subtree) -> None:
+    tree.client.create(f"{tree.root}/a", b"", PRIVATE)
+    tree.describe(
+        f"a: {fields('x', login('ann', 19), login('bob', 1))}",
+        f"a/early: {fields('x', OWNER)}",
+        "a/late: x",
+    )
+    assert f"nothing was changed: cannot create {tree.root}/a/late" in tree.apply("--acls").stderr
+
+
 def test_dry_run_of_a_reader_fails(tree: Subtree) -> None:
     tree.client.create(f"{tree.root}/a", b"old", PUBLISHED)
     tree.describe(f"a: {fields('new', *OPEN_ACL)}")

@@ -15,6 +15,7 @@ from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.subtree import ReadOptions, read_values, walk
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.paths import is_within
 
 FAST = ReadOptions(lambda: ServerDescription(is_raftkeeper=True))
 EVERY_KIND = [
@@ -115,3 +116,17 @@ def test_only_a_subcommand_uses_clickhouses_operations(node: Node, front_end: Fr
         assert len(list(context.walk("/t"))) == len(READABLE)
     is_plain = set(operations) == {wire.EXISTS, wire.GET_CHILDREN2}
     assert is_plain == (front_end is FrontEnd.SCRIPT)
+
+
+@pytest.mark.parametrize("options", EVERY_KIND)
+def test_walk_leaves_out_excluded_subtrees_and_lists_only_the_given_znodes(
+    client: Client, options: ReadOptions
+) -> None:
+    parents = {path.rpartition("/")[0] for path in READABLE if path.count("/") > 3}
+    excluded = [*UNREADABLE, *sorted(parents)[::3]]
+    errors: list[object] = []
+    found = [znode.path for znode in walk(client, "/t", errors.append, options, excluded=excluded)]
+    assert found == [path for path in READABLE if not any(is_within(path, one) for one in excluded)]
+    assert errors == []
+    shallow = walk(client, "/t", errors.append, options, within={"/t"})
+    assert max(znode.depth for znode in shallow) == 1

@@ -3,7 +3,7 @@
 Each step is judged by the ACL that it will meet, which an earlier step may have written.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import batched
 
@@ -81,6 +81,13 @@ def check_supported(client: Client, changes: Sequence[Change]) -> None:
                     "enable features.ttl_nodes, or extendedTypesEnabled on ZooKeeper",
                     failure_of(error),
                 )
+
+
+def check_writable(identities: Identities, changes: Iterable[Change]) -> None:
+    """Raise ClientError unless the file's ACLs permit these overwrites. No ACL on the way there can permit more."""
+    for change in changes:
+        assert change.wanted is not None
+        _require(identities, change, change.wanted.acl, is_live=False)
 
 
 def check_permitted(

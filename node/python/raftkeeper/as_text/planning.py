@@ -30,7 +30,12 @@ from raftkeeper.as_text.exposure import (
     is_no_more_open,
     list_safe_acls,
 )
-from raftkeeper.as_text.feasibility import check_entries, check_permitted, check_supported
+from raftkeeper.as_text.feasibility import (
+    check_entries,
+    check_permitted,
+    check_supported,
+    check_writable,
+)
 from raftkeeper.as_text.identities import Identities
 from raftkeeper.as_text.model import Acl, Live, Unlisted, Znode
 from raftkeeper.as_text.reading import Document
@@ -90,6 +95,9 @@ def prepare(
         identities,
     )
 
+    check_writable(
+        identities, (one for one in writes if one.action == SET and one.path in reprotected)
+    )
     stages = _arrange(document, writes, reprotected, set(heirs), identities)
     requests = [request for stage in stages for request in split(client, stage, server)]
     changes = [change for request in requests for change in request]
