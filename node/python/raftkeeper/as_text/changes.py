@@ -3,9 +3,10 @@
 import hashlib
 import struct
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Final, NamedTuple
 
-from raftkeeper.as_text.model import CONTAINER, TTL, Znode
+from raftkeeper.as_text.model import CONTAINER, TTL, Acl, Kind, Znode
 from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.znodes.client import ANY_VERSION, Client, CreateMode, create_operation
@@ -65,8 +66,16 @@ class Change(NamedTuple):
 
     def as_step(self) -> Step:
         # The digest of a plan must also change with the values that it writes.
-        state = hashlib.sha256(ascii((self.wanted, self.guard)).encode()).hexdigest()
-        return Step(self.action, self.path, state)
+        written = self.wanted and (self.wanted.data, _describe(self.wanted.acl, self.wanted.kind))
+        seen = self.guard and (self.guard[0], *self.guard[1])
+        return Step(
+            self.action, self.path, hashlib.sha256(ascii((written, seen)).encode()).hexdigest()
+        )
+
+
+@lru_cache(maxsize=1024)
+def _describe(acl: Acl, kind: Kind) -> str:
+    return ascii((acl, kind))
 
 
 def split(client: Client, changes: list[Change], server: ServerDescription) -> list[list[Change]]:

@@ -4,7 +4,6 @@ Each step is judged by the ACL that it will meet, which an earlier step may have
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 from itertools import batched
 
 from raftkeeper.as_text.changes import (
@@ -17,16 +16,15 @@ from raftkeeper.as_text.changes import (
     SET_ACL,
     Change,
     describe_rejection,
-    encode,
     encode_create,
+    encode_overwrite,
     rehearse,
-    split,
 )
 from raftkeeper.as_text.identities import Identities
 from raftkeeper.as_text.model import TTL, Acl, Znode
 from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.znodes.client import OPEN_ACL, Client
+from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, Client
 from raftkeeper.client.znodes.deletion import Forbidden, check_permissions
 from raftkeeper.client.znodes.subtree import BATCH
 from raftkeeper.protocol import wire
@@ -38,6 +36,7 @@ from raftkeeper.protocol.acls import (
     parse_acl_entry,
 )
 from raftkeeper.protocol.failures import Failure, failure_of
+from raftkeeper.protocol.transactions import Operation
 
 
 def check_entries(changes: Sequence[Change], server: ServerDescription) -> None:
@@ -149,12 +148,19 @@ def _ask_server(client: Client, server: ServerDescription, changes: Sequence[Cha
     except Forbidden as forbidden:
         hint = f"{AUTH_HINT}, or apply the file without --prune"
         raise ClientError(str(forbidden), hint) from forbidden
-    # A rehearsal is logged like any other transaction, so it has no values.
-    blanks = [one._replace(wanted=one.wanted._replace(data=b"")) for one in changes if one.wanted]
-    # Half of the limit leaves room for the operations that make it fail.
-    smaller = replace(server, request_bytes_max=server.request_bytes_max // 2)
-    for some in split(client, blanks, smaller):
-        parts = [(one, operation) for one in some for operation in encode(client, one, server)]
-        ((position, error),) = rehearse(client, [[one for _, one in parts]], some[0].path)
+    writes = [one for one in changes if one.action != DELETE]
+    operations = [_without_value(client, one) for one in writes]
+    sizes = [wire.MULTI_HEADER.size + len(body) for _, body in operations]
+    # A quarter of the limit leaves room for the operations that make it fail, and for ZooKeeper's record of it.
+    for part in wire.split_by_size(sizes, server.request_bytes_max // 4):
+        ((position, error),) = rehearse(client, [operations[part]], writes[part.start].path)
         if error != wire.OK:
-            raise describe_rejection(parts[position][0], error)
+            raise describe_rejection(writes[part.start + position], error)
+
+
+def _without_value(client: Client, change: Change) -> Operation:
+    """Encode a create or an overwrite for a rehearsal, which is logged like any other transaction."""
+    path = client.server_path(change.path)
+    if change.action == SET:
+        return encode_overwrite(path, b"", ANY_VERSION)
+    return encode_create(path, Znode(b"", OPEN_ACL))

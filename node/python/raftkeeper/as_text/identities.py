@@ -41,7 +41,7 @@ class Identities:
         self._server = server
         self._places = places
         self._answers: dict[Identity, bool] = {}
-        self._held: dict[tuple[Acl, int], bool] = {}
+        self._lacking: dict[tuple[Acl, int], list[str]] = {}
         self._digests = [
             derive_digest_ids(credential, server.digest_algorithm)
             for scheme, credential in dict.fromkeys(client.session.server.identities)
@@ -51,11 +51,14 @@ class Identities:
 
     def find_lacking(self, acl: Acl, permissions: int) -> list[str]:
         """Return the names of those permissions that an ACL does not grant. A masked entry grants nothing."""
-        return [
-            name
-            for name, bit in wire.PERMISSIONS.items()
-            if permissions & bit and not self._holds(acl, bit)
-        ]
+        lacking = self._lacking.get((acl, permissions))
+        if lacking is None:
+            lacking = self._lacking[acl, permissions] = [
+                name
+                for name, bit in wire.PERMISSIONS.items()
+                if permissions & bit and not self._holds(acl, bit)
+            ]
+        return lacking
 
     def unmask_own(self, live: Acl, permission: int, wanted: Acl) -> Acl:
         """Put the hash from `wanted` into the masked entry without which the session would lack a permission."""
@@ -79,13 +82,11 @@ class Identities:
         return tuple(own._replace(identity=min(matches)) if one is own else one for one in live)
 
     def _holds(self, acl: Acl, bit: int) -> bool:
-        if (acl, bit) not in self._held:
-            granted = [one[1:] for one in acl if one.permissions & bit and not is_masked(one)]
-            # No hash is masked for a superuser.
-            exemptions = [] if any(map(is_masked, acl)) else [_SUPERUSER]
-            likeliest_first = chain(filter(self._seems_own, granted), exemptions, granted)
-            self._held[acl, bit] = ANYONE in granted or any(map(self._is_own, likeliest_first))
-        return self._held[acl, bit]
+        granted = [one[1:] for one in acl if one.permissions & bit and not is_masked(one)]
+        # No hash is masked for a superuser.
+        exemptions = [] if any(map(is_masked, acl)) else [_SUPERUSER]
+        likeliest_first = chain(filter(self._seems_own, granted), exemptions, granted)
+        return ANYONE in granted or any(map(self._is_own, likeliest_first))
 
     def _is_own(self, identity: Identity) -> bool:
         if identity not in self._answers:

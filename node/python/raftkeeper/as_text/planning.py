@@ -20,6 +20,7 @@ A transaction cannot change an ACL, so a plan has up to four stages:
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cache
+from itertools import chain
 from typing import Final, NamedTuple
 
 from raftkeeper.as_text.changes import CREATE, DELETE, NARROW_ACL, SET, SET_ACL, Change, split
@@ -77,7 +78,7 @@ def prepare(
     writes = _list_writes(document, found, parents, prunable if prune else ())
     reprotected = {one.path: one for one in found.acls} if acls else {}
     live = {path: parent.acl for path, parent in parents.items()}
-    live.update((one.path, one.znode.acl) for one in (*found.values, *reprotected.values()))
+    live.update((one.path, one.znode.acl) for one in chain(found.values, reprotected.values()))
     identities = Identities(client, server, live)
 
     final = [
