@@ -129,7 +129,7 @@ def test_restore_under_a_parent_that_has_become_open_closes_only_that_parent(
         expect(tab.page.get_by_text("The ACL of /tokens now lets")).to_be_visible()
         assert client.get_children("/tokens") == []
         tab.page.get_by_role("button", name="Restore", exact=True).click()
-        expect(tab.page.get_by_text("Restored 1 znode under")).to_be_visible()
+        expect(tab.page.get_by_role("heading", name="Partly restored /tokens")).to_be_visible()
         assert client.get_acls("/tokens")[0] == former_acl
         assert (client.get("/tokens")[0], client.get_children("/tokens")) == (b"current", ["alice"])
 
