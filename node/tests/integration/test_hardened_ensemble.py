@@ -20,7 +20,7 @@ from tests.unit.migration.conversion.test_members import write_zookeeper
 from typer.testing import CliRunner
 
 from harness.cluster import Ensemble, Node
-from harness.cluster.certificates import CertificateAuthority
+from harness.cluster.certificates import CertificateAuthority, subject
 from harness.console import run_console
 from harness.console_client import ConsoleClient
 from harness.polling import wait_until
@@ -49,7 +49,7 @@ ROWS: list[Row | list[Row]] = [
     ("du", "/app", 0, "/app"),
     ("export", "/app/config", 0, "/app/config: settings"),
     ("diff", "{directory}/applied.yaml --root /missing", 3, "+ /missing"),
-    ("apply", "{directory}/applied.yaml --yes", 0, "Made 1 change"),
+    ("apply", "{directory}/applied.yaml --yes", 0, "Made 3 changes"),
     ("create", "/created", 0, "/created"),
     ("set", "/scratch new", 0, ""),
     ("delete", "/doomed --recursive", 0, ""),
@@ -146,6 +146,7 @@ class Hardened:
             "admin_tls_certificate": authority.issue("admin", directory / "admin.pem"),
             "admin_tls_client_ca": authority.file,
             "admin_tls_admin_names": "tool",
+            "features_enforce_quotas": "true",
         }
         self.ensemble: Ensemble[Node] = Ensemble(directory, **self.settings)
         self.target = Node(directory / "target", **self.settings)
@@ -193,7 +194,11 @@ def endpoint(node: Node) -> str:
 def hardened(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hardened]:
     directory = tmp_path_factory.mktemp("hardened")
     write_zookeeper(directory / "zookeeper", writes=3, epoch=1)
-    (directory / "applied.yaml").write_text("/applied: value\n")
+    (directory / "applied.yaml").write_text(
+        "/applied: {value: x, acl: ['sasl:ann:cdrwa']}\n"
+        f"/applied/a: {{value: x, acl: ['x509:{subject('tool')}:cdrwa', 'sasl:ann:r']}}\n"
+        "/applied/a/b: x\n"
+    )
     made = Hardened(directory)
     with made.ensemble, made.target, closing(made.connect(made.ensemble.nodes[1])) as client:
         for path in ("/app/config", "/scratch", "/doomed/child", "/lock", "/deleted"):
