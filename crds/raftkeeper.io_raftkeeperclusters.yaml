@@ -978,8 +978,9 @@ spec:
                       #|:.*:[cdrwa]+$'')'
                     message: must end with the ID, without permissions or a comment
                     fieldPath: .identity
-                  - rule: '!has(self.identity) || !self.identity.matches(''^x509:.*(@raftkeeper"?$| sha256=)'')'
-                    message: subjects that end in @raftkeeper, and sha256=, are reserved for the certificates
+                  - rule: '!has(self.identity) || !self.identity.matches(''(?i)^x509:(uid.*@raftkeeper"?$|.*
+                      sha256=)'')'
+                    message: the subject UID=NAME@raftkeeper, and sha256=, are reserved for the certificates
                       that the operator issues; omit the identity to get one
                     fieldPath: .identity
                   - rule: '!has(self.home) || self.home != ''/'' && !(self.home in [''/zookeeper'', ''/keeper'',

@@ -272,9 +272,7 @@ def test_applications_of_the_previous_release_keep_running_through_an_upgrade(
         secret = f"zoo-app-{one['name']}"
         load.start(ensemble.published_hosts(), images.NODE_IMAGE, rate=20, secret=secret)
     old = Shell(provider, ensemble, "orders")
-    old(
-        "raftkeeper create /orders top auth::cdrwa; raftkeeper create /orders/a kept auth::cdrwa"
-    )
+    old("raftkeeper create /orders top auth::cdrwa; raftkeeper create /orders/a kept auth::cdrwa")
 
     operator.install()
     change(orders, added)
@@ -306,7 +304,7 @@ def test_applications_of_the_previous_release_keep_running_through_an_upgrade(
         == "kept"
     )
     Shell(provider, ensemble, "added")("raftkeeper ls /added")
-    with pytest.raises(CommandFailed, match="NOAUTH"):
+    with pytest.raises(CommandFailed, match="permission denied"):
         newcomer(
             "raftkeeper ls /added --certificate=/data/removed/tls.crt --key=/data/removed/tls.key"
         )

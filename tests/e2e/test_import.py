@@ -109,7 +109,8 @@ def test_helm_does_not_revive_the_source_until_the_way_back(
         return True
 
     # The local cluster has Helm 3, and CI puts the newest one in PATH.
-    for helm in filter(all, (provider.helm, [shutil.which("helm")])):
+    newest = shutil.which("helm")
+    for helm in (provider.helm, [newest] if newest else provider.helm):
         source.scale(0)
         source.upgrade(helm)
         ensemble.wait("the gate to hold ZooKeeper's pods", are_gated)

@@ -62,7 +62,7 @@ def is_accepted(identity: str) -> bool:
 @pytest.mark.parametrize(
     "identity",
     ["world:anyone", DIGEST, "ip:10.0.0.1/8", "ip:fd00::a", "ip:::/0", "sasl:a", "sasl:hbase/host@REALM",
-     "x509:CN=a b,O=Ü", "x509:1.2.840.113549.1.9.1=#1603,CN=a"],
+     "x509:CN=a b,O=Ü", "x509:CN=a@raftkeeper", "x509:1.2.840.113549.1.9.1=#1603,CN=a"],
 )  # fmt: skip
 def test_accepted_identity_is_one_line_for_the_members(identity: str) -> None:
     assert is_accepted(identity)

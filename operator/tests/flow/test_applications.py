@@ -231,8 +231,10 @@ async def test_new_certificate_waits_until_the_members_pin_it(world: World) -> N
 
 async def test_new_cluster_on_an_old_image_publishes_no_certificate(world: World) -> None:
     world.controllers.old_images.add("localhost/raftkeeper:1.0.0")
-    world.want(replicas=1, tls=TLS, applications=[HBASE])
+    world.want(replicas=1, tls=TLS, applications=[HBASE, ANYONE])
     await reconcile(world, 30)
+    assert in_force(world) == {"/ world:anyone\n"}
+    assert secret(world, "app-anyone")
     assert world.cluster()["status"]["ready"] == "1/1"
     assert enforced(world)["reason"] == "VersionSkew"
     assert not secret(world, "app-hbase")
@@ -315,6 +317,18 @@ async def test_credentials_are_deleted_only_with_the_volumes(world: World, polic
     metadata = world.controllers.of("secrets")["zoo-applications"]["metadata"]
     assert ("ownerReferences" in metadata) == (policy == "Delete")
     assert not secret(world, "app-hbase")
+
+
+@pytest.mark.parametrize("has_finalizer", [True, False])
+async def test_secrets_stay_with_orphaned_members(world: World, has_finalizer: bool) -> None:
+    await converge(world, replicas=1, tls=TLS, applications=[HBASE])
+    world.cluster()["metadata"]["deletionTimestamp"] = world.controllers.timestamp()
+    if has_finalizer:
+        world.cluster()["metadata"]["finalizers"] = ["orphan"]
+    else:
+        del world.controllers.of("statefulsets")["zoo"]["metadata"]["ownerReferences"]
+    await reconcile(world, 3)
+    assert secret(world, "app-hbase")
 
 
 async def test_secrets_are_deleted_with_a_cluster_whose_spec_is_invalid(world: World) -> None:

@@ -88,7 +88,7 @@ class ApplicationsWorld(World):
         self.is_list_lost = False
         """Whether the user has deleted the list Secret, and the operator has not written it since."""
         self.is_closed = False
-        """Whether every member has enforced a list, and the user has not asked to open the tree since."""
+        """Whether the status has reported a list as enforced, and the user has not asked to open the tree since."""
 
     def observe(self) -> ObservedState:
         pods = frozenset(name for name, pod in self.kube.pods.items() if "+list" in pod.revision)
@@ -181,16 +181,6 @@ class ApplicationsWorld(World):
         for pod in self.running_pods():
             self._check_closed(pod)
             self._check_removed(pod)
-        pods = self.kube.pods.values()
-        is_enforced = len(pods) == self.desired.replicas and all(
-            pod.ready_since_ms and self.loaded.get(pod.uid) == self.file for pod in pods
-        )
-        is_asked = self.entries and ANYONE not in self.entries and OPEN_LINE not in self.file.text
-        # A sole voter has no other member to hold a rollback, so its list counts once it is recorded as good.
-        is_kept = self.desired.replicas > 1 or "+list" in self.revisions.good
-        templates = (stateful_set.revision for stateful_set in self.kube.stateful_sets.values())
-        if is_enforced and is_asked and is_kept and all("+list" in one for one in templates):
-            self.is_closed = True
 
     def _check_closed(self, pod: ModelPod) -> None:
         file = self.loaded.get(pod.uid)
@@ -209,6 +199,14 @@ class ApplicationsWorld(World):
 
 class ApplicationsRun(Run):
     world: ApplicationsWorld
+
+    def step(self, *, dies: bool = False) -> acts.Plan:
+        plan, world = super().step(dies=dies), self.world
+        is_reported = any(verdict[2] == "ListEnforced" for verdict in self.conditions)
+        templates = (stateful_set.revision for stateful_set in world.kube.stateful_sets.values())
+        if is_reported and all("+list" in one for one in templates):
+            world.is_closed = True
+        return plan
 
     def move(self, kind: str, number: int) -> None:
         world = self.world
@@ -255,15 +253,27 @@ class ApplicationsRun(Run):
         world.build, world.unreachable_ticks = "newest", 0
         world.rejected_actions.clear()
         want(world, hibernate=False)
-        for _ in range(400):
-            self.move("kubelet", 0)
-            if self.step().reason == "Reconciled":
-                break
-            self.world.tick()
-        else:
+        entries = world.entries
+        if self._converge() == "VersionSkew":
+            # The advice for a first list: revert it, upgrade, and apply it again.
+            world.entries = ()
+            self._converge()
+            self.work(10)
+            world.entries = entries
+        if self._converge() != "Reconciled":
             raise InvariantViolation("did not converge")
         if world.published.keys() != {entry.name for entry in world.entries}:
             raise InvariantViolation(f"the Secrets are {sorted(world.published)}")
+
+    def _converge(self) -> str:
+        """Work until the cluster matches its spec or needs the user, and return the plan's reason."""
+        for _ in range(400):
+            self.move("kubelet", 0)
+            plan = self.step()
+            if plan.reason == "Reconciled" or "revert that change" in plan.message:
+                break
+            self.world.tick()
+        return str(plan.reason)
 
 
 def play_applications(decide: Decide, seed: int) -> ApplicationsRun:

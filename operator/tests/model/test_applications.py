@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 import pytest
 from tests.model.applications import (
+    ANYONE,
     ENTRIES,
     ApplicationsRun,
     ApplicationsWorld,
@@ -34,14 +35,17 @@ def until(run: ApplicationsRun, is_reached: Callable[[], object]) -> None:
     raise AssertionError("\n".join(run.history[-20:]))
 
 
-def test_rollback_does_not_drop_a_list_that_is_in_force() -> None:
-    run = start("new")
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_rollback_does_not_drop_a_list_that_is_in_force(replicas: int) -> None:
+    run = start("new", replicas)
     world = run.world
     world.entries = ENTRIES[:1]
     until(run, lambda: world.is_closed)
     assert world.revisions.good == "new"
     world.build = "bad"
-    until(run, lambda: "does not enforce spec.applications" in run.history[-1])
+    run.work(60)
+    assert any(pod.revision == "bad+list" for pod in world.kube.pods.values())
+    assert not world.revisions.rejected
     run.finish()
 
 
@@ -56,10 +60,21 @@ def test_first_list_that_fails_to_start_is_rolled_back(replicas: int) -> None:
 def test_certificate_waits_until_no_rollback_can_restore_the_old_build() -> None:
     run = start("old")
     world = run.world
-    world.entries, world.build = ENTRIES[:1], "new"
+    world.entries = (ANYONE,)
+    until(run, lambda: world.revisions.good == "old+list")
+    world.entries, world.build = (ANYONE, ENTRIES[0]), "new"
     until(run, lambda: all(pod.revision == "new+list" for pod in world.kube.pods.values()))
     until(run, lambda: world.stored.identities)
     assert world.revisions.good == "new+list"
+
+
+def test_first_list_restarts_nothing_while_an_entry_waits() -> None:
+    run = start("old")
+    run.world.entries = ENTRIES[:1]
+    run.work(40)
+    assert "would lock out a" in run.history[-1]
+    assert {pod.revision for pod in run.world.kube.pods.values()} == {"old"}
+    run.finish()
 
 
 def test_emptied_list_stays_while_the_only_pod_is_gone() -> None:

@@ -1,5 +1,8 @@
 """Handlers for the Secrets behind spec.applications. The clients' CA and certificates are generated here."""
 
+from collections.abc import Mapping
+from typing import Any
+
 from raftkeeper_operator.act.action_context import ActionContext, create_owned
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.applications import issued_user_id
@@ -46,10 +49,14 @@ def issue_list(
     return encode_list(content, authority, credentials)
 
 
-async def delete_application_secrets(kube: Kube, names: Names, uid: str) -> None:
-    """Delete the applications' Secrets with the cluster that has this UID. They have no owner."""
+async def delete_application_secrets(kube: Kube, cluster: Mapping[str, Any]) -> None:
+    """Delete the applications' Secrets with a RaftKeeperCluster, as Kubernetes would if it owned them."""
+    metadata = cluster["metadata"]
+    if "orphan" in metadata.get("finalizers", ()):
+        return
+    names = Names(metadata["name"], metadata["namespace"])
     selector = f"{labels.CLUSTER}={names.cluster}"
     labeled = await kube.list_objects(SECRETS, names.namespace, labels=selector)
-    own = (secret for secret in labeled if is_owned(secret, names.cluster, uid))
+    own = (secret for secret in labeled if is_owned(secret, names.cluster, uid_of(cluster)))
     for secret in application_secrets(names, own).values():
         await kube.delete(SECRETS, names.namespace, name_of(secret), uid=uid_of(secret))

@@ -124,7 +124,9 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
 async def finish_deletion(context: ActionContext, _action: FinishDeletion) -> None:
     """Delete the applications' Secrets. Let Kubernetes delete the CAs and the list, unless the volumes are retained."""
     cluster = context.observation.cluster
-    await delete_application_secrets(context.clients.kube, cluster.names, cluster.uid)
+    # After `--cascade=orphan` the members keep running, and Kubernetes may have removed its finalizer already.
+    if not context.observation.state.orphans:
+        await delete_application_secrets(context.clients.kube, context.observation.body)
     for name in (cluster.names.ca_secret, cluster.names.applications_secret):
         secret = context.observation.objects.get(SECRETS, name)
         if secret is not None and context.observation.state.desired.delete_volumes:

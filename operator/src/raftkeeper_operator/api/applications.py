@@ -81,8 +81,8 @@ class Application(ApiModel):
             ".identity",
         ),
         Rule(
-            f"!has(self.identity) || !self.identity.matches('^x509:.*({ISSUED_SUFFIX}\"?$| sha256=)')",
-            f"subjects that end in {ISSUED_SUFFIX}, and sha256=, are reserved for the certificates that the "
+            f"!has(self.identity) || !self.identity.matches('(?i)^x509:(uid.*{ISSUED_SUFFIX}\"?$|.* sha256=)')",
+            f"the subject UID=NAME{ISSUED_SUFFIX}, and sha256=, are reserved for the certificates that the "
             "operator issues; omit the identity to get one",
             ".identity",
         ),

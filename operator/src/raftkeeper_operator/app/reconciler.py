@@ -10,7 +10,6 @@ from raftkeeper_operator.act.application_actions import delete_application_secre
 from raftkeeper_operator.act.executor import Executor
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.conditions import Reason
-from raftkeeper_operator.api.names import Names
 from raftkeeper_operator.app.backup_reconciler import reconcile_backups
 from raftkeeper_operator.app.failure_tracker import FailureTracker
 from raftkeeper_operator.app.health import Key
@@ -115,8 +114,7 @@ class ClusterReconciler:
         return not any(map(stateful_set_owners, claims))
 
     async def _abandon(self, key: Key, body: Mapping[str, Any]) -> ReconcileResult:
-        namespace, name = key
-        await delete_application_secrets(self._kube, Names(name, namespace), uid_of(body))
+        await delete_application_secrets(self._kube, body)
         return self._finish(key)
 
     def _finish(self, key: Key) -> ReconcileResult:

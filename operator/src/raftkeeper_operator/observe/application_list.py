@@ -22,8 +22,8 @@ from raftkeeper_operator.tls.authority import (
 )
 from raftkeeper_operator.tls.rotation import BUNDLE, CERTIFICATE, KEY, Data, is_usable
 
-MAY_BE_OPEN, ENDED = "may-be-open", "ended"
-"""The keys that are present while `ApplicationList.may_be_open` and `has_ended` are true."""
+MAY_BE_OPEN, IN_FORCE, ENDED = "may-be-open", "in-force", "ended"
+"""The keys that are present while the flags of `ApplicationList` are true."""
 CERTIFICATE_SUFFIX: Final = f".{CERTIFICATE}"
 
 
@@ -42,7 +42,11 @@ def encode_list(
     )
     own = authority.certificate if content.trusts_own_authority else ""
     data[BUNDLE] = bundle(own, *content.user_authorities)
-    flags = {MAY_BE_OPEN: content.may_be_open, ENDED: content.has_ended}
+    flags = {
+        MAY_BE_OPEN: content.may_be_open,
+        IN_FORCE: content.is_in_force,
+        ENDED: content.has_ended,
+    }
     return data | {key: "true" for key, is_set in flags.items() if is_set}
 
 
@@ -66,6 +70,7 @@ def read_list(data: Data, resource_version: str = "") -> StoredList:
         trusts_own_authority=data.get(CERTIFICATE) in trusted,
         user_authorities=tuple(one for one in trusted if one != data.get(CERTIFICATE)),
         may_be_open=MAY_BE_OPEN in data,
+        is_in_force=IN_FORCE in data,
         has_ended=ENDED in data,
     )
     authority, credentials = authority_of(data), credentials_of(data)

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from raftkeeper_operator.api.applications import ANYONE
+
 
 class Line(NamedTuple):
     """A line of the members' file, which gives a top-level znode to an identity or to an issued certificate."""
@@ -26,8 +28,14 @@ class ApplicationList:
     """The user's CAs for client certificates, in PEM."""
     may_be_open: bool = False
     """Whether a member may still enforce a `world` or `ip` line."""
+    is_in_force: bool = False
+    """Whether every serving member has enforced a list that closes the tree, and none has opened it since."""
     has_ended: bool = False
     """Whether new pods start without the list. The older ones enforce it until they restart."""
+
+    @property
+    def opens_whole_tree(self) -> bool:
+        return Line("/", ANYONE) in self.lines
 
     @property
     def holders(self) -> tuple[str, ...]:

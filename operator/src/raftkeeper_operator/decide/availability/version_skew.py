@@ -9,10 +9,12 @@ the rollout, and against the level that the first updated pod reports.
 import re
 from typing import Final
 
+from raftkeeper_operator.api.applications import is_issued
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
+from raftkeeper_operator.observe.observed_applications import ApplicationList
 from raftkeeper_operator.observe.observed_state import Pod
 
 LEVEL_SKEW_MAX: Final = 1
@@ -39,12 +41,10 @@ def why_incompatible(facts: Facts, pod: Pod) -> str:
     pod is compared with the last good revision or the active level. Comparing it with another pod would not show
     which of the two is wrong.
     """
-    if pod.node is None:
-        return ""
-    stored = facts.state.applications.stored if facts.state.applications is not None else None
-    if stored is not None and stored.has_pins and not pod.node.pins_certificates:
+    if lacks_needed_pins(facts, pod):
         return "it does not pin certificates, which spec.applications needs"
-    if not (level := pod.node.feature_level):
+    level = pod.node.feature_level if pod.node is not None else 0
+    if not level:
         return ""
     used, leader = level_in_use(facts, excluding=pod.name), _leading_pod(facts)
     if level < used:
@@ -56,6 +56,12 @@ def why_incompatible(facts: Facts, pod: Pod) -> str:
         others = f"that of {leader.name}" if leader is not None else baseline
         return f"its feature level is {level}, but {others} is {reference}"
     return ""
+
+
+def lacks_needed_pins(facts: Facts, pod: Pod) -> bool:
+    """Return whether the list pins a certificate, and the pod's release cannot. Such a pod looks healthy."""
+    stored = facts.state.applications.stored if facts.state.applications is not None else None
+    return bool(stored and stored.has_pins and pod.node and not pod.node.pins_certificates)
 
 
 def incompatible_pod(facts: Facts, target: str) -> tuple[Pod, str] | None:
@@ -77,19 +83,61 @@ def why_cannot_pin(facts: Facts) -> str:
 
     The version cannot tell, because builds share it.
     """
-    for pod in facts.state.pods:
-        if pod.node is not None and not pod.node.pins_certificates:
-            return f"{pod.name} runs a release that does not pin certificates"
+    if (pod := _pod_without_pins(facts)) is not None:
+        return f"{pod.name} runs a release that does not pin certificates"
     revisions = facts.state.revisions
     if revisions.good and not revisions.good_pins_certificates:
         return f"a rollback would restore revision {revisions.good}, which is not known to pin certificates"
     return ""
 
 
+def _pod_without_pins(facts: Facts) -> Pod | None:
+    return next((p for p in facts.state.pods if p.node and not p.node.pins_certificates), None)
+
+
+def postponed_applications(facts: Facts) -> tuple[str, ...]:
+    """Return the applications that must wait for their certificates until every member can pin them."""
+    observed = facts.state.applications
+    if observed is None or not why_cannot_pin(facts):
+        return ()
+    identities = observed.stored.identities if observed.stored is not None else {}
+
+    def has_certificate(name: str) -> bool:
+        if name not in identities:
+            return False
+        # A new cluster gets its pins before its release is known. One that nobody has received is taken back.
+        is_premature = is_issued(identities[name]) and _pod_without_pins(facts) is not None
+        return not is_premature or observed.secrets[name].has_current_certificate
+
+    holders = ApplicationList(observed.requested).holders
+    return tuple(name for name in holders if not has_certificate(name))
+
+
 def reject_incompatible_version(facts: Facts, target: str) -> Plan | None:
-    """Block a rollout that skips a minor release."""
+    """Block a rollout that skips a minor release, or that would enforce a first list without some of its entries."""
+    if target != facts.desired.revision:
+        return None
+    return _reject_skipped_release(facts, target) or _reject_incomplete_list(facts)
+
+
+def _reject_incomplete_list(facts: Facts) -> Plan | None:
+    """Keep a first list from locking out the applications that wait for a certificate.
+
+    An upgrade in the same change is no exception, because nothing shows that its image can pin.
+    """
+    observed = facts.state.applications
+    if observed is None or observed.is_mounted or not (postponed := postponed_applications(facts)):
+        return None
+    return wait(
+        Reason.VERSION_SKEW,
+        f"spec.applications would lock out {', '.join(postponed)}, because {why_cannot_pin(facts)}; "
+        "revert that change, upgrade the members, and then apply it again",
+    )
+
+
+def _reject_skipped_release(facts: Facts, target: str) -> Plan | None:
     wanted = _major_minor(facts.desired.version)
-    if wanted is None or target != facts.desired.revision:
+    if wanted is None:
         return None
     for pod in facts.state.pods:
         running_version = (

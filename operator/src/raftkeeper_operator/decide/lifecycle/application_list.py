@@ -3,7 +3,8 @@
 Invariants, which the model checks:
 
 1.  No change of the spec opens a closed tree, unless it says so with `/ world:anyone`. The pod template keeps the list
-    until its end is recorded in the list Secret, and only `_stays_closed` allows that record.
+    until its end is recorded in the list Secret, and only `_stays_closed` allows that record. No rollback drops a
+    list that is recorded as in force, which precedes its report and the applications' Secrets.
 2.  A removed certificate never gets its identity again. It is forgotten with its last line, and its successor has the
     same subject. A certificate is therefore issued only if every member that can start tells the two apart.
 """
@@ -11,9 +12,9 @@ Invariants, which the model checks:
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from raftkeeper_operator.api.applications import ANYONE, is_anonymous
+from raftkeeper_operator.api.applications import is_anonymous
 from raftkeeper_operator.api.plan_reasons import Activity
-from raftkeeper_operator.decide.availability.version_skew import why_cannot_pin
+from raftkeeper_operator.decide.availability.version_skew import postponed_applications
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import ApplyObject, Plan, WriteApplicationList, act
 from raftkeeper_operator.observe.observed_applications import (
@@ -44,7 +45,7 @@ def is_confining(facts: Facts) -> bool:
 
 def _stays_closed(facts: Facts, observed: ObservedApplications) -> bool:
     """Return whether the members must enforce an empty list, because dropping it would admit anyone."""
-    is_open = observed.stored is not None and Line("/", ANYONE) in observed.stored.content.lines
+    is_open = observed.stored is not None and observed.stored.content.opens_whole_tree
     return _has_protected_data(facts, observed) and not is_open and not observed.requires_login
 
 
@@ -64,19 +65,11 @@ def _has_protected_data(facts: Facts, observed: ObservedApplications) -> bool:
 
 
 def would_rollback_open_tree(facts: Facts) -> bool:
-    """Return whether the members serve under a list that the last good revision lacks (invariant 1)."""
+    """Return whether a list is in force that the last good revision lacks (invariant 1)."""
     observed = facts.state.applications
-    if observed is None or observed.rollback_has_list is not False or not is_confining(facts):
+    if observed is None or observed.stored is None:
         return False
-    return any(pod.ready for pod in facts.state.pods) and _has_protected_data(facts, observed)
-
-
-def postponed_applications(facts: Facts, observed: ObservedApplications) -> tuple[str, ...]:
-    """Return the applications that get no certificate yet (invariant 2)."""
-    if not why_cannot_pin(facts):
-        return ()
-    issued = observed.stored.identities if observed.stored is not None else {}
-    return tuple(name for name in ApplicationList(observed.requested).holders if name not in issued)
+    return observed.stored.content.is_in_force and observed.rollback_has_list is False
 
 
 def wanted_list(facts: Facts, observed: ObservedApplications) -> ApplicationList | None:
@@ -84,7 +77,7 @@ def wanted_list(facts: Facts, observed: ObservedApplications) -> ApplicationList
     stored = observed.stored.content if observed.stored is not None else ApplicationList()
     confines = is_confining(facts)
     if confines:
-        postponed = postponed_applications(facts, observed)
+        postponed = postponed_applications(facts)
         lines = tuple(line for line in observed.requested if line.holder not in postponed)
     elif observed.is_mounted:
         # The members enforce the file until they have restarted. Keep serving the logins that will remain valid.
@@ -97,11 +90,13 @@ def wanted_list(facts: Facts, observed: ObservedApplications) -> ApplicationList
     # With `Need`, a trusted certificate is a login by itself, and the CA has also signed the removed ones.
     issues = any(line.holder for line in observed.requested)
     is_loaded = lines == stored.lines and enforcement(facts, observed).is_complete
+    closes_tree = confines and not ApplicationList(lines).opens_whole_tree
     return ApplicationList(
         lines,
         trusts_own_authority=issues or not observed.needs_certificate or not authorities,
         user_authorities=tuple(dict.fromkeys(authorities)),
         may_be_open=admits_anonymous(lines) or (stored.may_be_open and not is_loaded),
+        is_in_force=closes_tree and (stored.is_in_force or is_loaded),
         has_ended=not confines,
     )
 

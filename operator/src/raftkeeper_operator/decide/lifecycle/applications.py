@@ -3,13 +3,15 @@
 from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import Reason
-from raftkeeper_operator.decide.availability.version_skew import why_cannot_pin
+from raftkeeper_operator.decide.availability.version_skew import (
+    postponed_applications,
+    why_cannot_pin,
+)
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.lifecycle.application_list import (
     enforcement,
     is_confining,
     plan_for_list,
-    postponed_applications,
 )
 from raftkeeper_operator.decide.lifecycle.apply_objects import plan_for_object
 from raftkeeper_operator.decide.plan import Plan, wait
@@ -35,7 +37,7 @@ def secret_changes(facts: Facts) -> Iterator[Plan]:
     if not observed.knows_members_authority:
         return
     is_enforced = enforcement(facts, observed).is_complete
-    postponed = postponed_applications(facts, observed)
+    postponed = postponed_applications(facts)
     for application, secret in observed.secrets.items():
         # A new login is handed out only when it works on every member.
         is_ready = application not in postponed and (is_enforced or secret.has_current_certificate)
@@ -50,7 +52,7 @@ def await_enforcement(facts: Facts) -> Plan | None:
         return None
     lagging = enforcement(facts, observed).lagging
     why = why_cannot_pin(facts)
-    if postponed := postponed_applications(facts, observed):
+    if postponed := postponed_applications(facts):
         return wait(
             Reason.VERSION_SKEW,
             f"no certificate is issued for {', '.join(postponed)}, because {why}; upgrade the members",

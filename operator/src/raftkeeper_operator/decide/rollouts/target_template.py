@@ -13,6 +13,7 @@ from raftkeeper_operator.decide.availability.local_volumes import (
     replaces_volume,
 )
 from raftkeeper_operator.decide.availability.version_skew import (
+    lacks_needed_pins,
     reject_incompatible_version,
 )
 from raftkeeper_operator.decide.facts import Facts
@@ -58,6 +59,8 @@ def record_good_revision(facts: Facts) -> Plan | None:
     revision = in_use.pop()
     absent = {voter.pod for voter in facts.own_voters(state.ensemble)} - {pod.name for pod in pods}
     if absent or any(healthy_ms(facts, p) < facts.desired.min_healthy_ms for p in pods):
+        return None
+    if any(lacks_needed_pins(facts, pod) for pod in pods):
         return None
     rejected = revisions.rejected if revisions.rejected == facts.desired.revision else ""
     superfluous = set(revisions.known) - {revision, rejected, facts.desired.revision}
