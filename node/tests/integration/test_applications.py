@@ -68,7 +68,9 @@ def test_denial_is_logged_with_the_identity_and_the_path(node: Node) -> None:
         "/two/config",
     )
     exit_code, output = run(node, "events --json")
-    assert (exit_code, "client.denied" in output, "/two" in output) == (0, True, False)
+    assert exit_code == 0
+    assert "client.denied" in output
+    assert "/two" not in output
 
 
 def test_status_names_the_file_in_force(node: Node) -> None:

@@ -121,7 +121,8 @@ def check_changes_after_the_plan(tree: Subtree, monkeypatch: pytest.MonkeyPatch)
         path = f"{tree.root}/{name}"
         monkeypatch.setattr(as_text, "approve", lambda *_, c=change, p=path, **__: c(p))
         result = tree.apply("--prune")
-        assert (result.exit_code, "nothing was changed" in result.stderr) == (1, True), name
+        assert result.exit_code == 1, name
+        assert "nothing was changed" in result.stderr, name
         assert tree.names() == sorted(changes)
 
 
@@ -175,7 +176,8 @@ def test_znode_is_not_created_from_a_masked_acl(tree: Subtree) -> None:
     assert "masked" in tree.export(as_owner=False).stderr
     assert tree.run("diff", tree.file).exit_code == 0
     tree.client.delete(path)
-    assert ("masked" in tree.apply().stderr, tree.names()) == (True, [])
+    assert "masked" in tree.apply().stderr
+    assert tree.names() == []
 
 
 def test_whole_tree_is_exported_without_the_znodes_of_the_server(tmp_path: Path) -> None:
@@ -191,15 +193,18 @@ def test_plan_announces_several_transactions_and_refuses_a_value_that_cannot_fit
     tree: Subtree,
 ) -> None:
     tree.describe("a: small", f"b: {'x' * (1 << 20)}")
-    assert ("the server's limit is" in tree.apply().stderr, tree.names()) == (True, [])
+    assert "the server's limit is" in tree.apply().stderr
+    assert tree.names() == []
     tree.describe(*(f"{name}: {'x' * 400_000}" for name in "abc"))
-    assert ("2 transactions" in tree.apply().stderr, tree.names()) == (True, ["a", "b", "c"])
+    assert "2 transactions" in tree.apply().stderr
+    assert tree.names() == ["a", "b", "c"]
 
 
 def test_plan_names_sequential_znodes_that_are_ahead_of_the_counter(tree: Subtree) -> None:
     tree.describe("job-0000000000: x", "job-0000000002: x")
     (warning,) = json.loads(tree.apply("--dry-run", "--json").stdout)["plan"]["warnings"]
-    assert ("job-0000000002" in warning, "job-0000000000" in warning) == (True, False)
+    assert "job-0000000002" in warning
+    assert "job-0000000000" not in warning
 
 
 def test_digest_confirms_only_the_values_that_were_shown(tree: Subtree) -> None:

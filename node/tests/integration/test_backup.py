@@ -304,7 +304,8 @@ def test_bootstrap_restore_runs_once_and_only_on_the_first_member(
     first, _ = run(*command, **bootstrap)
     assert first["restored"]
     again, _ = run(*command, **bootstrap)
-    assert (again["restored"], "already contains data" in again["reason"]) == (False, True)
+    assert again["restored"] is False
+    assert "already contains data" in again["reason"]
     shutil.rmtree(data)
     data.mkdir()
     _, stderr = run(

@@ -100,7 +100,8 @@ def test_multi_read_response_larger_than_the_memory_budget_is_streamed(tmp_path:
         client.create(path, bytes(range(250)) * 4 + bytes(70))
         result = struct.pack(">i?i", wire.GET_DATA, False, wire.OK) + client.get(path).body
         reply = client.call(MULTI_READ, _part(wire.GET_DATA, wire.read_body(path)) * count + END)
-        assert (reply.error, reply.body == result * count + END) == (wire.OK, True)
+        assert reply.error == wire.OK
+        assert reply.body == result * count + END
         assert "zk_reads_streamed\t1\n" in four_letter(node.port, "mntr")
 
 
@@ -127,7 +128,8 @@ def test_maximum_size_write_is_replicated_and_durable(tmp_path: Path) -> None:
                 client.handshake(40_000)
                 client.call(wire.SYNC, wire.string("/"))
                 data, stat = wire.parse_data_and_stat(client.get("/a").body)
-                assert (data == value, stat.version) == (True, 2)
+                assert data == value
+                assert stat.version == 2
 
 
 def test_apiv_and_ftfl_commands_match_the_keeper_znodes(ports: list[int]) -> None:

@@ -253,7 +253,8 @@ def test_command_fails_without_a_credential(
     hardened: Hardened, command: str, missing: str, text: str
 ) -> None:
     exit_code, output = hardened.run(*command.split(), **{missing: ""})
-    assert (exit_code, text in output) == (1, True), output
+    assert exit_code == 1, output
+    assert text in output, output
 
 
 @pytest.mark.slow

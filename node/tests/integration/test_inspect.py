@@ -221,7 +221,8 @@ def test_corrupt_identity_and_hard_state_are_reported(directory: Path) -> None:
     assert found["log"]["last_index"] > 0
     flip(directory / "identity", 10)
     result = run_inspect(directory)
-    assert (result.returncode, "identity" in result.stderr) == (1, True)
+    assert result.returncode == 1
+    assert "identity" in result.stderr
 
 
 def test_inconsistent_data_files_are_reported(directory: Path) -> None:
@@ -231,11 +232,13 @@ def test_inconsistent_data_files_are_reported(directory: Path) -> None:
     for snapshot in (intact / "snapshots").iterdir():
         snapshot.unlink()
     result = run_inspect(intact)
-    assert (result.returncode, "the log is missing" in result.stderr) == (1, True)
+    assert result.returncode == 1
+    assert "the log is missing" in result.stderr
     older = shutil.copytree(directory, directory.with_name("older-term"))
     HardStateFile.create(RealFiles(), older / "hard_state")
     result = run_inspect(older)
-    assert (result.returncode, "is older than the log's" in result.stderr) == (1, True)
+    assert result.returncode == 1
+    assert "is older than the log's" in result.stderr
 
 
 def test_snapshot_in_an_unknown_format_is_reported(directory: Path) -> None:
@@ -258,6 +261,7 @@ def test_locked_or_unrelated_directory_is_rejected(directory: Path, tmp_path: Pa
     with (directory / "lock").open("rb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         result = run_inspect(directory)
-    assert (result.returncode, "stop it first" in result.stderr) == (2, True)
+    assert result.returncode == 2
+    assert "stop it first" in result.stderr
     assert run_inspect(tmp_path).returncode == 2
     assert run_inspect(tmp_path / "nowhere").returncode == 2

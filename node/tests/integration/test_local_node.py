@@ -51,7 +51,8 @@ def test_commands_need_no_flags(tmp_path: Path, requires: str) -> None:
             ("bench --duration 0.1 --warm-up 0 --connections 1 --znodes 5", "mixed"),
         ):
             code, output = run(node, f"{command} --timeout 60")
-            assert (code, text in output) == (0, True), output
+            assert code == 0, output
+            assert text in output, output
 
 
 def test_only_the_nodes_own_certificate_is_trusted_whatever_its_names(tmp_path: Path) -> None:

@@ -171,7 +171,8 @@ def test_resume_overwrites_only_an_unfinished_migration(standalone: tuple[Node, 
         new.create("/c/own", makepath=True)
         for mode in ("--dry-run", "--cutover"):
             code, errors = migrate("/c", mode, "--resume")
-            assert (code, "already has znodes under /c" in errors) == (1, True)
+            assert code == 1
+            assert "already has znodes under /c" in errors
         with Copy(address(source), address(target), "--path", "/a") as killed:
             killed.follow()
         assert "unfinished migration of /a" in migrate("/b", "--cutover")[1]

@@ -24,7 +24,8 @@ def test_requested_session_timeout_is_clamped_to_the_allowed_range(node: Node) -
     for requested, granted in ((1, 4_000), (10_000, 10_000), (100_000, 40_000)):
         with RawClient(node.port) as client:
             client.handshake(timeout_ms=requested)
-            assert (client.timeout_ms, client.session != 0) == (granted, True)
+            assert client.timeout_ms == granted
+            assert client.session != 0
 
 
 def test_created_znode_can_be_read_and_written(node: Node) -> None:

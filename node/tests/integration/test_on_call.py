@@ -176,7 +176,8 @@ def test_diagnostic_commands_work_while_a_majority_of_members_is_hung(
 @pytest.mark.slow
 def test_last_member_that_accepts_clients_cannot_be_stopped(staged: Incidents, cli: Cli) -> None:
     ambiguous = cli.run("member", "drain", "--endpoints", ",".join(staged.endpoints))
-    assert (ambiguous.exit_code, "pass a member ID" in ambiguous.stderr) == (2, True)
+    assert ambiguous.exit_code == 2
+    assert "pass a member ID" in ambiguous.stderr
     try:
         cli.text("member", "drain", 2)
         cli.text("member", "drain", 3, "--no-leadership")

@@ -352,7 +352,8 @@ def test_tools_diagnose_a_member_without_a_quorum(tmp_path: Path) -> None:
         wait_for_state(node, "no_quorum")
         _, report, _ = reports = probe_ensemble([node.address], 60)
         assert assess_reports(reports).reason == "no quorum: reached 1 of 3 voters, 2 needed"
-        assert (report.role, "a majority of the voters" in report.error) == ("no_quorum", True)
+        assert report.role == "no_quorum"
+        assert "a majority of the voters" in report.error
         assert "last_log_idx" in node.four_letter("lgif")
         assert node.metric("raftkeeper_raft_has_leader") == 0
         access = Access((f"{node.host}:{node.admin_port}",), TOKEN, None, 60.0)

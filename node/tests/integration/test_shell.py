@@ -298,7 +298,8 @@ def test_subtree_that_is_too_wide_to_list_is_deleted_only_with_yes(tmp_path: Pat
             assert client.count_descendants("/") == len(paths)
 
             deleted = run(root, "delete", "-r", "--yes", "/a")
-            assert (deleted.exit_code, f"Deleted {len(paths) - 1:,}" in deleted.stderr) == (0, True)
+            assert deleted.exit_code == 0
+            assert f"Deleted {len(paths) - 1:,}" in deleted.stderr
             assert client.children("/")[0] == ["kept"]
 
 
@@ -330,7 +331,8 @@ def test_recursive_delete_asks_even_if_its_output_is_redirected(root: str, clien
         result = subprocess.run(
             command, stdin=stdin, capture_output=True, timeout=TIMEOUT_S, check=False
         )
-    assert (result.returncode, b"[y/N]" in result.stderr) == (1, True)
+    assert result.returncode == 1
+    assert b"[y/N]" in result.stderr
     assert client.exists("/a/b")
 
 

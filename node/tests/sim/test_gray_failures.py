@@ -164,7 +164,9 @@ def test_hung_disk_disconnects_clients_and_fails_health_checks(role: str) -> Non
     contest.run(9.5)
     assert all((health.stalled, health.why_restart, contest.rival.acquired_zxid))
     contest.run(4)
-    assert (health.stalled, health.why_restart, bool(contest.holder.session)) == ("", "", True)
+    assert health.stalled == ""
+    assert health.why_restart == ""
+    assert contest.holder.session
 
 
 def test_leader_with_a_hung_disk_is_replaced_even_if_follower_disks_are_slow() -> None:
@@ -189,7 +191,8 @@ def test_stall_of_all_disks_causes_no_restarts_or_session_expiries() -> None:
     contest.run(9.5)
     for machine in contest.world.machines:
         health = driver_of(machine).storage_health
-        assert (bool(health.stalled), health.why_restart) == (True, "")
+        assert health.stalled
+        assert health.why_restart == ""
     for seconds, is_alive in ((4, True), (2, False)):
         contest.run(seconds)
         assert (

@@ -85,7 +85,8 @@ async def test_health_probes_report_an_expired_lease_and_stalled_storage(
     parts: Any = view.parts
     parts.engine.read_only = True
     status, body = await fetch(f"{address}/health/ready")
-    assert (status, "lease" in body["reason"]) == (503, True)
+    assert status == 503
+    assert "lease" in body["reason"]
     parts.engine.read_only = False
     parts.driver.storage_health.stalled = parts.driver.storage_health.reported = "stalled"
     status, body = await fetch(f"{address}/health/ready")

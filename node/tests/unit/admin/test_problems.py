@@ -197,7 +197,8 @@ def test_member_reports_its_own_disk(condition: str, phrase: str) -> None:
     view = build_view()
     setattr(cast("Any", view.parts).driver.storage_health, condition, True)
     (problem,) = problems.find_problems(view)
-    assert (problem.runbook, phrase in problem.message) == ("storage-stall", True)
+    assert problem.runbook == "storage-stall"
+    assert phrase in problem.message
 
 
 def test_leader_reports_the_followers_that_are_behind_but_not_those_that_are_silent() -> None:

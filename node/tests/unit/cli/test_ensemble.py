@@ -148,7 +148,8 @@ async def test_malformed_response_is_reported_instead_of_printed(node: AdminNode
     async with RawTestServer(respond) as server:
         for command in ("list", "drain", "undrain"):
             result = await run(f"127.0.0.1:{server.port}", node, "member", command)
-            assert (result.exit_code, "invalid response" in result.output) == (1, True)
+            assert result.exit_code == 1
+            assert "invalid response" in result.output
 
 
 async def test_member_list_shows_unreachable_and_lagging_members(node: AdminNode) -> None:

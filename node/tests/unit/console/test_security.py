@@ -211,7 +211,8 @@ async def test_read_only_console_rejects_every_change() -> None:
         await visitor.sign_in()
         for page in set(FORMS) - READ_ONLY_FORMS:
             response = await visitor.send("POST", page, {"csrf": visitor.csrf})
-            assert (response.status, "is read-only" in await response.text()) == (403, True), page
+            assert response.status == 403, page
+            assert "is read-only" in await response.text(), page
         assert (await visitor.send("GET", "history-content")).status == 403
 
 
@@ -220,9 +221,8 @@ async def test_console_rejects_edits_until_the_admin_token_role_is_known() -> No
         await visitor.sign_in()
         for page in set(FORMS) - READ_ONLY_FORMS:
             response = await visitor.send("POST", page, {"csrf": visitor.csrf})
-            assert (response.status, "role is unknown" in await response.text()) == (503, True), (
-                page
-            )
+            assert response.status == 503, page
+            assert "role is unknown" in await response.text(), page
 
 
 async def test_all_responses_have_a_strict_content_security_policy() -> None:

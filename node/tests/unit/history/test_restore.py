@@ -452,7 +452,8 @@ def test_overwrite_is_a_new_write_except_for_the_version_of_a_clickhouse_schema(
     admin.restore("/", point, "replace", former_acls=True)
     (data, restored_acl, config), (*_, schema) = admin.read("/config"), admin.read("/metadata")
     assert (data, restored_acl, config.version, config.aversion) == (b"good", wire.OPEN_ACL, 3, 2)
-    assert (schema.version, min(config.mzxid, schema.mzxid) > seen) == (1, True)
+    assert schema.version == 1
+    assert min(config.mzxid, schema.mzxid) > seen
     assert admin.restore("/", point, "replace")[1].steps == ()
 
 

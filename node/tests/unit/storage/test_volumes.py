@@ -78,10 +78,8 @@ def test_torn_tail_is_zeroed_again_if_the_first_attempt_failed(sector: int) -> N
     files.fail_at = {3: errno.EIO}
     with pytest.raises(StorageError, match="Input/output error"):
         Member(files)
-    assert (b"torn" in files.content(FIRST), b"torn" in files.durable_content(FIRST)) == (
-        False,
-        True,
-    )
+    assert b"torn" not in files.content(FIRST)
+    assert b"torn" in files.durable_content(FIRST)
     files = killed(files)
     files.drops_cache = True
     Member(files)

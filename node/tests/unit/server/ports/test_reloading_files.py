@@ -58,7 +58,8 @@ def test_file_that_comes_back_is_loaded_again(tmp_path: Path) -> None:
     file.error = 0
     file.files.newest()
     moved = file.path.rename(tmp_path / "elsewhere")
-    assert (file.files.newest(), bool(file.files.error)) == ("renewed", True)
+    assert file.files.newest() == "renewed"
+    assert file.files.error
     moved.rename(file.path)
     assert (file.files.newest(), file.files.error) == ("renewed", "")
 
