@@ -156,3 +156,32 @@ def test_subject_as_keytool_prints_it_gets_its_line_and_can_be_named_in_an_acl(
     capsys.readouterr()
     assert main(["acl", "get", "/app", *options]) == 0
     assert entry in capsys.readouterr().out
+
+
+def test_subject_in_another_spelling_is_not_written_to_an_acl_but_stays_where_it_is(
+    node: Node, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    certificate = node.authority.issue_for("/OU=data/CN=app", tmp_path / "app")
+    enforce(node, "/app x509:CN=app, OU=data\n")
+    options = [f"--server=localhost:{node.tls_port}", f"--ca={node.authority.file}"]
+    options += [f"--certificate={certificate}", f"--key={certificate}"]
+    spaced, normal = "CN=app, OU=data", "CN=app,OU=data"
+    acl = [wire.AclEntry(31, "x509", normal), wire.AclEntry(31, "x509", spaced)]
+    with connect(node, certificate) as client:
+        body = wire.string("/app") + wire.string("old") + wire.encode_acl(acl) + bytes(4)
+        assert client.call(wire.CREATE, body).error == wire.OK
+    assert main(["export", "/app", *options]) == 0
+    exported = capsys.readouterr().out
+    assert spaced in exported
+    (file := tmp_path / "app.yaml").write_text(exported.replace("old", "new"))
+    assert main(["apply", str(file), "--yes", *options]) == 0
+
+    file.write_text(file.read_text() + "/app/child: x\n")
+    for command in (
+        ["acl", "set", "/app", f"x509:{spaced}:cdrwa"],
+        ["create", "/app/child", "", f"x509:{spaced}:cdrwa"],
+        ["apply", str(file), "--yes"],
+    ):
+        capsys.readouterr()
+        assert main([*command, *options]) != 0
+        assert f"write x509:{normal}:cdrwa" in " ".join(capsys.readouterr().err.split())

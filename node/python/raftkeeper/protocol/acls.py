@@ -4,6 +4,7 @@ import base64
 import hashlib
 from collections.abc import Iterable
 
+from raftkeeper.protocol.subjects import normalize_subject
 from raftkeeper.protocol.wire import (
     PERMISSIONS,
     AclEntry,
@@ -68,6 +69,12 @@ def parse_acl_entry(
         _check_digest(identity, algorithm, alternative)
     if scheme in {"sasl", "x509", "ip"} and not identity.strip():
         raise ValueError(f"the ACL entry {text!r} would match nobody, because its ID is empty")
+    # The entry may have been read from a znode. Rewriting it would grant access that the original did not.
+    if scheme == "x509" and (subject := normalize_subject(identity)) != identity:
+        raise ValueError(
+            f"the ACL entry {text!r} would match nobody, because subjects are compared as text; "
+            f"write {format_acl_entry(entry._replace(identity=subject))}"
+        )
     return entry
 
 
