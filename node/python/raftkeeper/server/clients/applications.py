@@ -6,7 +6,8 @@ file that is rewritten in place is briefly empty or half written:
 - A line that ends with a newline is complete, so it applies at once. An unfinished one could name another identity.
 - A line is removed once every well-formed version has lacked it for `APPLICATIONS_SETTLE_S`. Each line has its own
   time, so other edits do not postpone it. An unfinished line is added in the same way.
-- A malformed version is skipped. It cancels only what an unfinished version has begun, which may have been its start.
+- A malformed version is skipped. It cancels only the removals that an empty version has begun, because that is how a
+  rewrite in place starts, and a typo must not disconnect everyone. It also cancels the addition of an unfinished line.
 """
 
 import asyncio
@@ -54,8 +55,8 @@ class _Version:
     lines: frozenset[Line]
     complete_lines: frozenset[Line]
     """All lines, except the last one if the file does not end with a newline."""
-    is_finished: bool
-    """Whether the file ends with a newline, which an empty or half-written one does not."""
+    is_empty: bool
+    """Whether the file has no bytes, as after it is truncated."""
     sha256: str
 
 
@@ -75,8 +76,8 @@ class ApplicationsFile:
         self._settling: asyncio.TimerHandle | None = None
         self._publish: Callable[[], None] = lambda: None
         self._lines = self._files.value.lines
-        self._finished_lines = self._lines
-        """The lines of the latest finished version."""
+        self._written_lines = self._lines
+        """The lines of the latest well-formed version that was not empty."""
         self._due_s: dict[Line, float] = {}
         """When each line that is either in force or in the file, but not both, is removed or added."""
         self._lines_sha256 = _hash_lines(self._lines)
@@ -108,11 +109,11 @@ class ApplicationsFile:
     def _on_change(self) -> None:
         version = self._files.value
         if self._files.error:
-            removed = self._lines - self._finished_lines
+            removed = self._lines - self._written_lines
             self._due_s = {line: at_s for line, at_s in self._due_s.items() if line in removed}
         else:
-            if version.is_finished:
-                self._finished_lines = version.lines
+            if not version.is_empty:
+                self._written_lines = version.lines
             self._replace(self._lines | version.complete_lines)
             due_s = asyncio.get_running_loop().time() + limits.APPLICATIONS_SETTLE_S
             changed = self._lines ^ version.lines
@@ -151,10 +152,9 @@ class ApplicationsFile:
             lines = parse_applications(content, self._digest_algorithm)
         except ValueError as error:
             raise ValueError(f"{self._path}: {error}") from error
-        is_finished = content.endswith((b"\n", b"\r"))
-        complete = lines if is_finished else lines[:-1]
+        complete = lines if content.endswith((b"\n", b"\r")) else lines[:-1]
         sha256 = hashlib.sha256(content).hexdigest()
-        return _Version(frozenset(lines), frozenset(complete), is_finished, sha256)
+        return _Version(frozenset(lines), frozenset(complete), not content, sha256)
 
 
 def record_confinement(data_dir: Path, *, is_confined: bool) -> None:

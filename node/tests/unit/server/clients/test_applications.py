@@ -176,9 +176,15 @@ def test_malformed_file_keeps_the_lines_that_only_its_empty_start_lacked(run: Ru
     assert "line 1" in watched[SETTING].error
 
 
-def test_malformed_file_does_not_cancel_the_removal_in_a_finished_one(run: Run) -> None:
-    member, _ = run("/a sasl:ann\n", "/a\n")
+@pytest.mark.parametrize("versions", [["/a sasl:ann\n"], ["/a sasl:ann"], ["/a sasl:ann", ""]])
+def test_malformed_file_cancels_no_other_removal(run: Run, versions: list[str]) -> None:
+    member, _ = run(*versions, "/a\n")
     assert member.given == [{A, B}, {A}]
+
+
+def test_malformed_file_cancels_the_addition_of_an_unfinished_line(run: Run) -> None:
+    member, _ = run(BOTH + "/c sasl:c", BOTH + "/c sasl:cy\n/a\n")
+    assert member.given == [{A, B}]
 
 
 def test_each_line_is_removed_at_its_own_time_however_often_the_file_changes(
