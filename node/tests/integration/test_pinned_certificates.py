@@ -2,6 +2,7 @@
 
 import hashlib
 import ssl
+import struct
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -18,7 +19,7 @@ from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
 
 SUBJECT = "UID=orders@raftkeeper"
-WHO_AM_I = 107
+SET_WATCHES, WHO_AM_I = 101, 107
 EVERYONE = "/ world:anyone\n"
 
 
@@ -43,6 +44,15 @@ class TlsClient(RawClient):
 
     def has_identity(self) -> bool:
         return SUBJECT.encode() in self.call(WHO_AM_I, b"").body
+
+    def restore_watch(self, path: str, since: int) -> list[int]:
+        """Restore a data watch, and return the xids of the events that it has missed and of the response."""
+        body = struct.pack(">qi", since, 1) + wire.string(path) + bytes(8)
+        self.sock.sendall(wire.request_frame(-8, SET_WATCHES, body))
+        xids = [self.read_response().xid]
+        while xids[-1] != -8:
+            xids.append(self.read_response().xid)
+        return xids
 
 
 @pytest.fixture(scope="module")
@@ -104,6 +114,23 @@ def test_late_pin_gives_an_open_session_its_identity(
     with TlsClient(node, node.authority.client_context(issued.new)) as again:
         assert again.handshake(30_000, early.session, early.password).session == early.session
         assert again.has_identity()
+
+
+def test_late_pin_loses_no_event_that_an_acl_hid_from_the_client(
+    node: Node, issued: Issued
+) -> None:
+    enforce(node, lines := pin("/orders", issued.old) + EVERYONE)
+    with connect(node, issued.old) as owner, connect(node, issued.new) as early:
+        own = wire.encode_acl([wire.AclEntry(31, "auth", "")])
+        created = owner.call(wire.CREATE, wire.string("/orders") + bytes(4) + own + bytes(4))
+        assert early.restore_watch("/orders", created.zxid) == [-8]
+        assert owner.set("/orders", b"new").error == wire.OK
+        seen = early.exists("/").zxid
+        enforce(node, lines + pin("/orders", issued.new))
+        assert early.closed_by_server()
+    with TlsClient(node, node.authority.client_context(issued.new)) as again:
+        again.handshake(30_000, early.session, early.password, seen)
+        assert again.restore_watch("/orders", seen) == [-1, -8]
 
 
 def test_reserved_subject_is_nobody_without_an_applications_file(

@@ -439,11 +439,7 @@ impl Front {
             }
             _ => {
                 let Some(connection) = self.connections.output(id) else { return Ok(()) };
-                let at = connection.xid_width.begin_reply(
-                    &mut connection.out,
-                    pending.xid,
-                    effects.zxid,
-                );
+                let at = connection.begin_reply(pending.xid, effects.zxid);
                 connection.out.extend_from_slice(&effects.body);
                 connection.xid_width.end_reply(&mut connection.out, at, effects.error);
             }

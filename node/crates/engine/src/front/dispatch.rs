@@ -448,6 +448,7 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let mut response = StatusResponse::error(ErrorCode::OK);
         response.without_zxid = true;
+        let before = connection.scope.clone();
         if !self.auth.add_credentials(connection, body, &self.config, self.machine.meter()) {
             connection.state = State::Draining;
             response.error = ErrorCode::AUTH_FAILED;
@@ -455,7 +456,7 @@ impl Front {
             self.metrics.auth_failed += 1;
             self.record_rejection(id, Cause::Credentials, 0);
         }
-        self.review_login(id);
+        self.review_access(id, &before);
         self.queue_status(id, xid, ops::AUTH, response, now_us);
     }
 
@@ -504,9 +505,10 @@ impl Front {
 
     /// Applies the result of verifying a connection's latest SASL token, and sends the response to the client.
     pub fn send_sasl_response(&mut self, id: u64, step: SaslStep, now_us: i64) {
+        let before = self.connections.get(id).map_or_default(|c| c.scope.clone());
         let response = self.auth.complete_sasl_step(id, step, &mut self.connections, &self.config);
         self.metrics.auth_failed += u64::from(response.error != ErrorCode::OK);
-        self.review_login(id);
+        self.review_access(id, &before);
         let kind = PendingKind::Token(response);
         self.complete_driver_request(id, ops::SASL, (ops::SASL, kind), now_us);
     }

@@ -173,7 +173,7 @@ impl Front {
     fn write_status(&mut self, id: u64, xid: i64, response: StatusResponse) {
         let zxid = if response.without_zxid { 0 } else { self.machine.last_zxid() };
         if let Some(connection) = self.connections.open_output(id) {
-            let at = connection.xid_width.begin_reply(&mut connection.out, xid, zxid);
+            let at = connection.begin_reply(xid, zxid);
             let mut error = response.error;
             if let Some(FailedPart { index, count }) = response.failed_part {
                 put_errors(index as usize, error, count as usize, &mut connection.out);
@@ -189,6 +189,9 @@ impl Front {
     /// Starts serving a read or watch operation. Responds if it finishes within the work limit of this call, and
     /// suspends it otherwise.
     pub(super) fn run_local(&mut self, id: u64, header: Header, body: &[u8], now_us: i64) {
+        if is_set_watches(header.op) {
+            self.hold_zxid_for_restored(id, body);
+        }
         let mut turn = self.turn.remaining(&self.machine);
         let Some(connection) = self.connections.open_output(id) else { return };
         if is_output_full(connection) || !connection.suspended.is_empty() {
@@ -197,8 +200,7 @@ impl Front {
             turn = self.machine.turn(0);
         }
         let xid_width = connection.xid_width;
-        let at =
-            xid_width.begin_reply(&mut connection.out, header.xid, self.machine.visible_zxid());
+        let at = connection.begin_reply(header.xid, self.machine.visible_zxid());
         let Some(mut executor) = self.read_executor(id) else { return };
         let mut task = Task::default();
         let outcome = executor.start(header.op, body, &mut task, turn);

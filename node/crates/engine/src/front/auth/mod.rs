@@ -61,8 +61,13 @@ impl Authenticator {
 
     /// Returns whether a connection's pin has been added or removed since it connected.
     pub fn has_outdated_pin(&self, connection: &Connection) -> bool {
-        let has_identity = || self.ids(connection.auth).iter().any(|id| &*id.scheme == "x509");
-        connection.pin.as_ref().is_some_and(|pin| self.is_pinned(pin) != has_identity())
+        connection.pin.as_ref().is_some_and(|pin| self.is_pinned(pin) == self.lacks_pin(connection))
+    }
+
+    /// Returns whether a connection lacks the identity of its certificate, because no line pinned it when it connected.
+    pub fn lacks_pin(&self, connection: &Connection) -> bool {
+        connection.pin.is_some()
+            && !self.ids(connection.auth).iter().any(|id| &*id.scheme == "x509")
     }
 
     fn is_pinned(&self, pin: &AuthId) -> bool {

@@ -19,9 +19,10 @@ use unlisted::Logins;
 
 use super::auth::own_ids;
 use super::connection::{Connection, State, StatusResponse};
-use super::read::task::CATCH_UP_ZXID;
+use super::read::task::{CATCH_UP_ZXID, ONE_SHOT_LISTS};
 use super::{Action, Front};
 use crate::error::ErrorCode;
+use crate::jute::{Malformed, Reader};
 use crate::ops;
 
 pub const UNLISTED: &str = "the client has no line in auth.applications_file";
@@ -55,7 +56,7 @@ impl Front {
         if !connection.suspended.is_empty() {
             self.close(id, Action::Abort, "the client's access changed during a large read");
         }
-        self.release_events(id, &before);
+        self.review_access(id, &before);
         // The client reconnects, and gets the identities that its certificate has now.
         if has_outdated_pin {
             self.close(
@@ -64,7 +65,50 @@ impl Front {
                 "the pin of the client's certificate was added or removed",
             );
         }
+    }
+
+    /// Brings a connection's watches and its wait for a line in step with its scope, which was `before`. Call it after
+    /// a login, and after a change of the lines.
+    pub(super) fn review_access(&mut self, id: u64, before: &Scope) {
+        if self.connections.get(id).is_some_and(|c| c.scope != *before) {
+            self.release_events(id, before);
+            self.review_held_zxid(id, before);
+        }
         self.review_login(id);
+    }
+
+    /// Holds a connection's zxid at that of its `setWatches` request, if this member may keep an event of those watches
+    /// from it that another list would allow. Call it before the header of the response is written.
+    pub(super) fn hold_zxid_for_restored(&mut self, id: u64, body: &[u8]) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        // Without its identity, the client fails the ACL checks of events inside its scope too.
+        let lacks_pin = self.auth.lacks_pin(connection);
+        if connection.scope == Scope::Tree && !lacks_pin {
+            return;
+        }
+        self.machine.meter().charge_processing(body.len());
+        let is_withheld = |path: &str| lacks_pin || !may_watch(&connection.scope, path);
+        if let Ok(Some(since)) = since_if_any_one_shot(body, is_withheld) {
+            connection.held_zxid = Some(since.min(connection.held_zxid.unwrap_or(since)));
+        }
+    }
+
+    /// Holds a connection's zxid if a one-shot watch has left its scope, and releases it once none is outside.
+    fn review_held_zxid(&mut self, id: u64, before: &Scope) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        let is_outside = |path: &str| !may_watch(&connection.scope, path);
+        if connection.held_zxid.is_none() {
+            let is_lost = |path: &str| may_watch(before, path) && is_outside(path);
+            if !connection.scope.includes(before) && self.watches.has_one_shot(id, is_lost) {
+                connection.held_zxid = Some(self.machine.visible_zxid());
+            }
+            return;
+        }
+        // A suspended `setWatches` has not set all its watches yet.
+        let is_needed = self.auth.lacks_pin(connection)
+            || !connection.suspended.is_empty()
+            || self.watches.has_one_shot(id, is_outside);
+        connection.held_zxid = connection.held_zxid.filter(|_| is_needed);
     }
 
     /// Sends a connection the events that were withheld because they were outside its scope `before`.
@@ -171,4 +215,21 @@ impl Front {
             self.rejections.record_denial(&connection.address, identities, denial.path);
         }
     }
+}
+
+/// Returns the zxid of a `setWatches` request, if it has a one-shot watch on a path for which `is_wanted` is true.
+fn since_if_any_one_shot(
+    body: &[u8],
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Option<i64>, Malformed> {
+    let mut reader = Reader::new(body);
+    let since = reader.i64()?;
+    for _ in 0..ONE_SHOT_LISTS {
+        for _ in 0..reader.vec_len()?.unwrap_or(0) {
+            if is_wanted(reader.string()?) {
+                return Ok(Some(since));
+            }
+        }
+    }
+    Ok(None)
 }

@@ -205,6 +205,8 @@ pub struct Connection {
     pub is_unconfined: bool,
     /// The part of the tree that the client's identities may use.
     pub scope: Scope,
+    /// The highest zxid that responses may report, while events may be withheld. See `watch::withheld`.
+    pub held_zxid: Option<i64>,
     /// Whether the handshake named an existing session.
     pub has_resumed: bool,
     /// The queued requests, in arrival order.

@@ -60,6 +60,14 @@ impl XidWidth {
     }
 }
 
+impl Connection {
+    /// Writes a response header like `XidWidth::begin_reply`, with a zxid of at most `held_zxid`.
+    pub fn begin_reply(&mut self, xid: i64, zxid: i64) -> usize {
+        let zxid = self.held_zxid.map_or(zxid, |held| held.min(zxid));
+        self.xid_width.begin_reply(&mut self.out, xid, zxid)
+    }
+}
+
 impl Connections {
     /// Returns a connection that is ready for writing output: it has an output buffer and is on the list of
     /// connections with pending output.

@@ -21,6 +21,8 @@ use crate::ops;
 
 /// The zxid in the header of a catch-up event: a watch event for a change that happened before the watch was set.
 pub const CATCH_UP_ZXID: i64 = -1;
+/// The number of lists of one-shot watches in `setWatches`. `setWatches2` has the persistent ones after them.
+pub const ONE_SHOT_LISTS: usize = 3;
 
 #[derive(Debug, Default)]
 pub struct Task {
@@ -215,7 +217,8 @@ impl ReadContext<'_> {
         let mut reader = Reader::new(body);
         self.machine.meter().charge_processing(body.len());
         task.since = reader.i64()?;
-        for watch in lists.into_iter().take(if op == ops::SET_WATCHES { 3 } else { 5 }) {
+        for watch in lists.into_iter().take(if op == ops::SET_WATCHES { ONE_SHOT_LISTS } else { 5 })
+        {
             for _ in 0..reader.vec_len()?.unwrap_or(0) {
                 if self.is_in_scope(ops::ADD_WATCH, reader.rest()) || !self.scope.is_empty() {
                     task.watches.push_back(((body.len() - reader.rest().len()) as u32, watch));

@@ -326,6 +326,75 @@ fn client_whose_line_returns_gets_its_event_or_is_told_to_read_again() {
     assert_eq!(take_events(&mut node, waiter), [(EventKind::ChildrenChanged as i32, "/b".into())]);
 }
 
+/// Returns a request that restores a data watch and a child watch on `path`.
+fn restore(path: &str, since: i64) -> Vec<u8> {
+    let one = [1_i32.to_be_bytes().to_vec(), text(path)].concat();
+    let lists = [since.to_be_bytes().to_vec(), one.clone(), vec![0; 4], one];
+    request(-8, ops::SET_WATCHES, &lists.concat())
+}
+
+#[test]
+fn login_releases_the_events_of_the_watches_that_were_restored_before_it() {
+    let mut node = Node::confined(config());
+    let (waiter, owner) = (node.user("a"), node.user("b"));
+    let since = node.front.machine.last_zxid();
+    node.call(owner, &set(1, "/b", b""));
+    node.call(waiter, &restore("/b", since));
+    assert_eq!(statuses(&node.feed(waiter.conn, &login("b"))), [(-1, OK), (-4, OK)]);
+    assert_eq!(node.call(waiter, &ping()).zxid, node.front.machine.last_zxid());
+}
+
+#[test]
+fn client_that_reconnects_before_its_line_arrives_misses_no_event() {
+    for is_restored in [true, false] {
+        let mut node = Node::confined(config());
+        let both = [("/a", "a"), ("/b", "a"), ("/b", "b")];
+        let (waiter, owner) = (node.user("a"), node.user("b"));
+        let mut seen = node.front.machine.last_zxid();
+        if is_restored {
+            node.call(waiter, &restore("/b", seen));
+        } else {
+            node.front.set_applications(lines(&both));
+            node.call(waiter, &restore("/b", seen));
+            node.front.set_applications(lines(&[("/a", "a"), ("/b", "b")]));
+        }
+        node.call(owner, &set(1, "/b", b""));
+        node.call(owner, &create(1, "/b/child", b""));
+        seen = node.call(waiter, &get(1, "/a")).zxid;
+
+        let Some(waiter) = node.resume(waiter) else { unreachable!("it has a line") };
+        node.call(waiter, &login("a"));
+        seen = node.call(waiter, &restore("/b", seen)).zxid;
+
+        node.front.set_applications(lines(&both));
+        let Some(waiter) = node.resume(waiter) else { unreachable!("it has a line") };
+        node.call(waiter, &login("a"));
+        let responses = node.feed(waiter.conn, &restore("/b", seen));
+        assert_eq!(statuses(&responses), [(-1, OK), (-1, OK), (-8, OK)], "{is_restored}");
+    }
+}
+
+#[test]
+fn zxid_is_held_while_a_watch_is_outside_the_scope_even_if_its_znode_is_unchanged() {
+    let mut node = Node::confined(config());
+    let (waiter, ordinary) = (node.user("a"), node.user("a"));
+    let since = node.front.machine.last_zxid();
+    node.call(waiter, &restore("/b", since));
+    node.call(ordinary, &restore("/a", since));
+    node.call(waiter, &read(1, ops::GET_DATA, "/a", true));
+    node.feed(waiter.conn, &[set(1, "/a", b""), get(2, "/a"), get(3, "/b"), ping()].concat());
+    let responses = node.commit().remove(&waiter.conn).unwrap_or_default();
+    let zxids: Vec<_> = responses.iter().map(|response| response.zxid).collect();
+    assert_eq!(zxids, [-1, since, since, since, since]);
+    let latest = node.front.machine.last_zxid();
+    assert_eq!(node.call(ordinary, &ping()).zxid, latest);
+
+    node.front.set_applications(lines(&[("/a", "a"), ("/c", "a")]));
+    assert_eq!(node.call(waiter, &ping()).zxid, since);
+    node.front.set_applications(lines(&[("/b", "a")]));
+    assert_eq!(node.call(waiter, &ping()).zxid, latest);
+}
+
 #[test]
 fn refused_write_is_audited_but_cannot_crowd_out_an_applied_one() {
     let mut node = Node::confined(config());

@@ -9,6 +9,7 @@
 use super::Watches;
 use crate::front::connection::Connections;
 use crate::front::limits::WRITE_EVENTS_MAX;
+use crate::front::read::task::CATCH_UP_ZXID;
 use crate::machine::EventKind;
 use crate::meter::Meter;
 
@@ -64,7 +65,9 @@ impl Watches {
         let mut sent = 0;
         for &id in &self.recipients {
             let Some(connection) = connections.open_output(id) else { continue };
-            connection.xid_width.put_event(&mut connection.out, kind as i32, zxid, path);
+            // Older C and Go clients also take their last zxid from events.
+            let shown = if connection.held_zxid.is_some() { CATCH_UP_ZXID } else { zxid };
+            connection.xid_width.put_event(&mut connection.out, kind as i32, shown, path);
             connection.write_events.add(zxid, 1);
             connection.metrics.sent += 1;
             sent += 1;

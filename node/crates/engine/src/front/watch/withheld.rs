@@ -1,12 +1,15 @@
 //! Keeps the events of the watches outside a client's scope until its scope includes them.
 //!
 //! Members get a new `auth.applications_file` at different times, so a client can restore a watch on a member that
-//! does not allow it yet. Clients ignore errors of `setWatches`, and a lock's waiter would never wake. A reconnect does
-//! not replace the event, because the client has seen a later zxid by then.
+//! does not allow it yet. Clients ignore errors of `setWatches`, and a lock's waiter would never wake.
 //!
-//! Invariant: a withheld event changes nothing that the client can observe. Its watch stays registered.
+//! The events are lost with the connection. Its responses therefore keep the zxid up to which the client has had all
+//! its events (`Connection::held_zxid`), so that its next `setWatches` finds the changes on any member.
+//!
+//! Invariant: a withheld event changes nothing that the client can observe. Its watch stays registered, and the zxid is
+//! held whether or not there is an event.
 
-use super::{CHILD, DATA, PERSISTENT, RECURSIVE, Watcher, Watches, kinds_of};
+use super::{CHILD, DATA, PERSISTENT, RECURSIVE, Watcher, Watches, kinds_in, kinds_of};
 use crate::machine::EventKind;
 
 /// The first event that was withheld from each of the one-shot watches in `ONE_SHOT`.
@@ -38,6 +41,14 @@ impl Watches {
                 withheld.get_or_insert(event);
             }
         }
+    }
+
+    /// Returns whether `conn` has a one-shot watch on a path for which `is_wanted` is true.
+    pub fn has_one_shot(&self, conn: u64, is_wanted: impl Fn(&str) -> bool) -> bool {
+        let numbers = self.by_conn.get(&conn).into_iter().flat_map(|watching| &watching.paths);
+        numbers.map(|&number| &self.paths[number as usize]).any(|entry| {
+            is_wanted(&entry.path) && kinds_in(&entry.watchers, conn) & (DATA | CHILD) != 0
+        })
     }
 
     /// Takes the withheld events of the paths for which `is_gained` is true, and removes their one-shot watches.
