@@ -3,7 +3,7 @@
 import hashlib
 import shutil
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, closing
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +22,9 @@ from harness.polling import wait_until
 from raftkeeper.cli.main import main
 from raftkeeper.client.health import Assessment, Health, assess_reports
 from raftkeeper.client.probes import probe_ensemble
+from raftkeeper.client.session import Server
+from raftkeeper.client.znodes.client import Client, Event
+from raftkeeper.client.znodes.session import State
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.problems import Runbook
 
@@ -138,6 +141,35 @@ def test_removed_application_loses_its_lock_and_the_other_keeps_its_connection(
         file.write_text(file.read_text().partition("\n")[2])
         wait_until(lambda: not other.exists("/one/lock"))
         assert changes == []
+
+
+@pytest.mark.slow
+def test_own_client_keeps_a_withheld_event_through_reconnects(tmp_path: Path) -> None:
+    file = write_lines(tmp_path / "applications", "one", "two")
+    narrow = file.read_text()
+    file.write_text(wide := f"{narrow}/two {narrow.split()[1]}\n")
+    events: list[Event] = []
+    states: list[State] = []
+    with Node(tmp_path / "node", admin=True, auth_applications_file=file) as node:
+        server = Server(node.address, (("digest", "one:secret"),))
+        with closing(Client(server, events.append, states.append)) as client:
+            client.ensure_path("/one")
+            client.ensure_path("/two")
+            # These are restored by separate requests, and only the second is outside the scope.
+            client.get("/one", watch=True)
+            client.children("/two", watch=True)
+            file.write_text(narrow)
+            wait_until(lambda: node.events("applications.changed"))
+            with connect(node.address, "two") as owner:
+                owner.create("/two/child")
+            for content in (narrow, wide):
+                node.stop()
+                file.write_text(content)
+                states.clear()
+                node.start()
+                wait_until(lambda: State.RECONNECTED in states)
+                assert client.exists("/one")
+            assert [event.path for event in events] == ["/two"]
 
 
 @pytest.mark.slow

@@ -212,6 +212,8 @@ class BlockingSession:
             self._watches.on_event(EventType(number), path)
             self._on_event(EventType(number), path, response.zxid)
         else:
-            self._last_zxid = max(self._last_zxid, response.zxid)
+            # The zxid can fall: a member that withholds events reports the one from which to restore the watches.
+            if response.zxid > 0:
+                self._last_zxid = response.zxid
             for event, path in self._watches.on_response(self._in_flight.popleft(), response.error):
                 self._on_event(event, path, -1)
