@@ -4,15 +4,20 @@ import asyncio
 import socket
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from pathlib import Path
 from typing import Literal
 
 import pytest
 
 from harness.cluster import Node
+from harness.cluster.node import TOKEN
+from harness.polling import wait_until
+from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.client.description import OTHER_SERVER, ServerDescription
 from raftkeeper.client.session import CannotReach, Server
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.protocol import wire
+from raftkeeper.storage.layout import SUPERUSER_TOKEN
 
 type Fault = Literal["close", "skip", "freeze", "refuse", "restart"]
 
@@ -83,3 +88,14 @@ def test_silence_or_a_refused_session_is_an_error(node: Node, fault: Fault) -> N
 
 def test_member_that_closes_all_connections_is_asked_again(node: Node) -> None:
     assert asyncio.run(describe_through_proxy(node, "restart")).is_raftkeeper
+
+
+def test_session_that_outlives_its_superuser_token_is_described(tmp_path: Path) -> None:
+    with Node(tmp_path, admin=True) as node:
+        endpoint, file = f"{node.host}:{node.admin_port}", node.data_directory / SUPERUSER_TOKEN
+        token = AdminClient(Access((endpoint,), TOKEN)).superuser_token(endpoint)
+        identities = ((wire.SUPERUSER_SCHEME, token.decode(errors="surrogateescape")),)
+        with closing(Client(Server(node.address, identities, timeout_s=60))) as client:
+            node.token_file.write_text("another token for tests only")
+            wait_until(lambda: token.hex() not in file.read_text())
+            assert client.describe_server().is_raftkeeper

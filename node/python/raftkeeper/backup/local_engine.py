@@ -59,7 +59,7 @@ class EngineClient:
         self._exchange(wire.connect_frame(1_000_000, password=wire.IMPORTER_PASSWORD))
         if engine.held:  # only a superuser can read a held state
             engine.set_superuser_token(token := secrets.token_bytes(16), "")
-            self.call(wire.auth_request("token", token))
+            self.call(wire.auth_request(wire.SUPERUSER_SCHEME, token))
 
     @property
     def zxid(self) -> int:

@@ -11,6 +11,7 @@ from pathlib import Path
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.protocol.addresses import format_address, host_of
+from raftkeeper.protocol.wire import SUPERUSER_SCHEME
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config
 from raftkeeper.storage.layout import SUPERUSER_TOKEN
@@ -38,7 +39,7 @@ def connect_locally(config: Config, given: Server) -> Server:
         from raftkeeper.server.clients.superuser_token import read_token
 
         if token := read_token(config.storage.data_dir / SUPERUSER_TOKEN, (address, port)):
-            identities = (("token", token.decode(errors="surrogateescape")),)
+            identities = ((SUPERUSER_SCHEME, token.decode(errors="surrogateescape")),)
     return replace(given, addresses=format_address(host, port), identities=identities, tls=tls)
 
 

@@ -74,9 +74,18 @@ class Status(NamedTuple):
         )
 
 
+def status_request(*, counts_awaited: bool = False) -> bytes:
+    return wire.request(wire.IMPORT_STATUS, bytes([counts_awaited]))
+
+
+def describe(reply: Reply) -> ServerDescription:
+    """Describe the server that gave this response to `status_request`."""
+    return OTHER_SERVER if reply.error == wire.UNIMPLEMENTED else _parse_status(reply).description
+
+
 async def read_status(session: RequestSender, *, counts_awaited: bool = False) -> Status:
     """Send IMPORT_STATUS. The awaited sessions are counted only on request, and only for a superuser."""
-    (reply,) = await session.send_batch([_status_request(counts_awaited=counts_awaited)])
+    (reply,) = await session.send_batch([status_request(counts_awaited=counts_awaited)])
     if reply.error not in {wire.OK, wire.AUTHENTICATION_REQUIRED}:
         raise UnusableServer(
             f"the target is not a RaftKeeper server that supports imports: {wire.describe_error(reply.error)}"
@@ -114,7 +123,7 @@ async def probe(server: Server, endpoint: tuple[str, int]) -> ServerDescription:
 
 
 async def _ask(session: Session) -> ServerDescription:
-    replies = session.send_batch([_status_request(counts_awaited=False)])
+    replies = session.send_batch([status_request()])
     # RaftKeeper 2.x skips a request that it does not know. Its response to the next one ends the connection.
     closing = session.send_batch([wire.request(wire.CLOSE_SESSION, b"")])
     try:
@@ -122,11 +131,7 @@ async def _ask(session: Session) -> ServerDescription:
     except ConnectionLost:
         return OTHER_SERVER
     await asyncio.wait([closing], timeout=_CLOSE_S)
-    return OTHER_SERVER if reply.error == wire.UNIMPLEMENTED else _parse_status(reply).description
-
-
-def _status_request(*, counts_awaited: bool) -> bytes:
-    return wire.request(wire.IMPORT_STATUS, bytes([counts_awaited]))
+    return describe(reply)
 
 
 def _parse_status(reply: Reply) -> Status:

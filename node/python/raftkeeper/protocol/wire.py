@@ -61,6 +61,8 @@ IMPORTER_PASSWORD: Final = b"raftkeeperimport"
 """Sent instead of NO_PASSWORD, to open a session with a held ensemble. Only a superuser can use that session."""
 SASL_SCHEME: Final = "sasl"
 """The auth scheme for SASL. Its credentials are sent in a DIGEST-MD5 exchange instead of an auth request."""
+SUPERUSER_SCHEME: Final = "token"
+"""RaftKeeper's auth scheme for the superuser token."""
 
 STAT: Final = struct.Struct(">qqqqiiiqiiq")
 STAT_BYTES: Final = 68

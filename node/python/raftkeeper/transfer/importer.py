@@ -76,7 +76,7 @@ async def _authorize(server: Server, session: Session) -> None:
         # The member may be restarting. Convert the error to OSError, which the caller retries.
         except AdminError as error:
             raise OSError(str(error)) from error
-        await session.send_batch([wire.auth_request("token", fetched)])
+        await session.send_batch([wire.auth_request(wire.SUPERUSER_SCHEME, fetched)])
 
     if server.fetch_token is not None:
         await present(partial(server.fetch_token, session.endpoint[0]))
@@ -86,7 +86,7 @@ async def _authorize(server: Server, session: Session) -> None:
     status = await read_status(session)
     path, local = Path(status.token_file), session.local_server
     if not status.is_superuser and local is not None and (token := read_token(path, local)):
-        await session.send_batch([wire.auth_request("token", token)])
+        await session.send_batch([wire.auth_request(wire.SUPERUSER_SCHEME, token)])
         status = await read_status(session)
     if not status.is_superuser:
         raise UnusableServer(

@@ -7,9 +7,9 @@ from contextlib import suppress
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from raftkeeper.client.description import ServerDescription, probe
+from raftkeeper.client.description import ServerDescription, describe, probe, status_request
 from raftkeeper.client.errors import ConnectionLost, ListError, ZnodeError
-from raftkeeper.client.session import Reply, Server, Session
+from raftkeeper.client.session import CredentialsRejected, Reply, Server, Session
 from raftkeeper.client.znodes.session import BlockingSession, State
 from raftkeeper.client.znodes.watch_registry import EventType, WatchType
 from raftkeeper.protocol import wire
@@ -82,7 +82,7 @@ class Client:
             if not self.session.is_connected:
                 self._await_response()
             connection = self.session.connection
-            description = asyncio.run(probe(self.session.server, connection.endpoint))
+            description = self._ask(connection)
             # A member that stops, or loses its quorum, closes the probe's connection too, and this one with it.
             if not description.is_raftkeeper:
                 self._await_response()
@@ -90,6 +90,16 @@ class Client:
                 self._described = connection, description
                 return description
         raise ConnectionLost(f"{self.session.server.addresses} keeps closing the connection")
+
+    def _ask(self, connection: Session) -> ServerDescription:
+        server = self.session.server
+        try:
+            return asyncio.run(probe(server, connection.endpoint))
+        except CredentialsRejected:
+            if all(scheme != wire.SUPERUSER_SCHEME for scheme, _ in server.identities):
+                raise
+        # The member has replaced the superuser token, which stays valid on the connection that has presented it.
+        return describe(*self.send_idempotent([status_request()]))
 
     def _await_response(self) -> None:
         """Return once the current connection has answered a request."""
