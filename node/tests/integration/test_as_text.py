@@ -111,12 +111,15 @@ def check_changes_after_the_plan(tree: Subtree, monkeypatch: pytest.MonkeyPatch)
     changes: dict[str, Callable[[str], object]] = {
         "set": lambda path: tree.client.set(path, b"old"),
         "recreated": recreate,
+        "protected": lambda path: tree.client.set_acl(path, PUBLISHED),
+        "unlisted": lambda path: tree.client.set_acl(path, PUBLISHED),
         "parent": recreate,
         "pruned": lambda path: tree.client.create(f"{path}/lock", mode=CreateMode.EPHEMERAL),
     }
     for name in changes:
         tree.client.create(f"{tree.root}/{name}", b"old")
-    tree.describe("set: new", "recreated: new", "parent: old", "parent/child: new", "added: new")
+    overwritten = (f"{name}: new" for name in ("set", "recreated", "protected"))
+    tree.describe(*overwritten, "parent: old", "parent/child: new", "added: new")
     for name, change in changes.items():
         path = f"{tree.root}/{name}"
         monkeypatch.setattr(as_text, "approve", lambda *_, c=change, p=path, **__: c(p))
@@ -255,6 +258,18 @@ def test_reader_is_replaced_in_two_steps_around_the_write(tree: Subtree) -> None
     tree.describe(f"password: {fields('new', OWNER, login('cat', 1))}")
     assert "to temporarily narrow the ACL of" in tree.apply("--acls").stderr
     assert tree.read(path) == (b"new", [OWNER, login("cat", 1)], {})
+
+
+@pytest.mark.parametrize("wanted", ["placeholder", fields("new", OWNER, login("cat", 1))])
+def test_acl_stays_if_the_value_is_written_after_the_plan(
+    tree: Subtree, monkeypatch: pytest.MonkeyPatch, wanted: str
+) -> None:
+    acl = [OWNER, login("bob", 1)]
+    path = tree.client.create(f"{tree.root}/password", b"placeholder", acl)
+    tree.describe(f"password: {wanted}")
+    monkeypatch.setattr(as_text, "approve", lambda *_, **__: tree.client.set(path, b"real"))
+    assert "nothing was changed" in tree.apply("--acls").stderr
+    assert tree.read(path) == (b"real", acl, {})
 
 
 def test_admin_permission_is_handed_over_with_a_new_value(tree: Subtree) -> None:

@@ -52,7 +52,9 @@ class Change(NamedTuple):
     path: str
     wanted: Znode | None
     guard: tuple[str, Seen] | None
-    """The znode that must be as the plan saw it. None for a create under a znode that the plan creates."""
+    """The znode that must be as the plan has left it. None for a create under a znode that the plan creates."""
+    acl_version: int = ANY_VERSION
+    """The ACL version that this znode must have."""
 
     @property
     def judged_by(self) -> str:
@@ -67,7 +69,7 @@ class Change(NamedTuple):
     def as_step(self) -> Step:
         # The digest of a plan must also change with the values that it writes.
         written = self.wanted and (self.wanted.data, _describe(self.wanted.acl, self.wanted.kind))
-        seen = self.guard and (self.guard[0], *self.guard[1])
+        seen = self.guard and (self.guard[0], *self.guard[1], self.acl_version)
         return Step(
             self.action, self.path, hashlib.sha256(ascii((written, seen)).encode()).hexdigest()
         )
@@ -105,7 +107,8 @@ def encode(client: Client, change: Change, server: ServerDescription) -> list[Op
     """Return the operations of a create, an overwrite or a delete."""
     operations = []
     if change.guard and server.is_raftkeeper:
-        operations.append(check_operation(client.server_path(change.guard[0]), change.guard[1]))
+        guarded, seen = change.guard
+        operations.append(check_operation(client.server_path(guarded), seen, change.acl_version))
     path, wanted = client.server_path(change.path), change.wanted
     version = change.guard[1].version if change.guard else ANY_VERSION
     if wanted is None:

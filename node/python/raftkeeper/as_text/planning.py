@@ -2,8 +2,8 @@
 
 Invariants:
 
-1.  Only the znodes of the plan are written. One that exists is written only if it has the czxid and the version that
-    the plan saw, and a new one only under the parent that the plan saw.
+1.  Only the znodes of the plan are written. One that exists is written only if no other client has changed its value
+    or its ACL, or recreated it, and a new one only under the parent that the plan saw.
 2.  A znode is created with its final ACL, and never with one whose hash is masked.
 3.  No ephemeral or unmanaged znode is written or deleted, and no ancestor of one is deleted.
 4.  No value is exposed, before or after any request (`exposure`).
@@ -133,12 +133,12 @@ def _list_writes(
         Change(CREATE, path, wanted[path], guards.get(parent_of(path))) for path in found.missing
     ]
     writes += [
-        Change(SET, one.path, wanted[one.path], (one.path, Seen.of(one.stat)))
+        Change(SET, one.path, wanted[one.path], (one.path, Seen.of(one.stat)), one.acl_version)
         for one in found.values
     ]
     for path, stat in reversed(doomed):
         assert stat is not None
-        writes.append(Change(DELETE, path, None, (path, Seen.of(stat))))
+        writes.append(Change(DELETE, path, None, (path, Seen.of(stat)), stat.aversion))
     return writes
 
 
@@ -184,7 +184,10 @@ def _arrange(
             before.append(_change_acl(SET_ACL if during == wanted else NARROW_ACL, one, during))
         if during != wanted:
             interim[path] = during
-            after.append(_change_acl(SET_ACL, one, wanted, earlier_changes=int(is_changed_early)))
+            last = _change_acl(SET_ACL, one, wanted)
+            after.append(
+                _follow(last, writes=bool(needs[path] & WRITE), acl_changes=is_changed_early)
+            )
 
     def must_wait(change: Change) -> bool:
         if change.action == SET or (acl := interim.get(change.judged_by)) is None:
@@ -197,7 +200,12 @@ def _arrange(
     waiting: dict[str, Change] = {}
     for change in filter(must_wait, writes):
         waiting[change.path] = change
-    ready = [change for change in writes if change.path not in waiting]
+    changed_early = {change.path for change in before}
+    ready = [
+        _follow(change, acl_changes=1) if change.path in changed_early else change
+        for change in writes
+        if change.path not in waiting
+    ]
     return [before, ready, after, list(waiting.values())]
 
 
@@ -217,9 +225,19 @@ def _choose_acl(live: Acl, wanted: Acl, needed: int, identities: Identities) -> 
     return candidates[0]
 
 
-def _change_acl(action: str, live: Live, acl: Acl, *, earlier_changes: int = 0) -> Change:
-    seen = Seen(live.stat.czxid, wire.to_int32(live.acl_version + earlier_changes))
-    return Change(action, live.path, Znode(None, acl), (live.path, seen))
+def _change_acl(action: str, live: Live, acl: Acl) -> Change:
+    guard = live.path, Seen.of(live.stat)
+    return Change(action, live.path, Znode(None, acl), guard, live.acl_version)
+
+
+def _follow(change: Change, *, writes: int = 0, acl_changes: int = 0) -> Change:
+    """Return a change that expects the plan's own earlier changes of its znode."""
+    assert change.guard is not None
+    czxid, version = change.guard[1]
+    return change._replace(
+        guard=(change.path, Seen(czxid, wire.to_int32(version + writes))),
+        acl_version=wire.to_int32(change.acl_version + acl_changes),
+    )
 
 
 def _read_parent(client: Client, root: str) -> Parent:
