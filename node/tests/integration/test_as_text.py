@@ -433,6 +433,16 @@ def test_difference_in_a_hash_is_named_and_not_shown(tree: Subtree) -> None:
     ]
 
 
+def test_masked_hash_in_the_file_does_not_hide_the_new_hash_of_another_user(tree: Subtree) -> None:
+    tree.client.create(f"{tree.root}/a", b"x", (OWNER, login("bob", 1)))
+    acl = AclEntry(31, "digest", "ann:x"), login("bob", 1, "rotated")
+    tree.describe(f"a: {fields('x', *acl)}")
+    assert "the password hash of bob differs" in tree.run("diff", tree.file).stdout
+    assert "is masked" in tree.apply("--acls").stderr
+    tree.describe(f"a: {fields('new', *acl)}")
+    assert "admits a password" in tree.apply().stderr
+
+
 def test_excluded_subtree_is_left_alone_also_under_another_root(tree: Subtree) -> None:
     for root in (tree.root, tree.client.create(f"{tree.root}-copy", b"")):
         tree.client.create(f"{root}/secrets", b"password", (login("bob", 31),))

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from raftkeeper.as_text.model import Acl, Live, Unlisted
 from raftkeeper.as_text.reading import Document
 from raftkeeper.client.description import ServerDescription
-from raftkeeper.protocol.acls import is_masked, mask
+from raftkeeper.protocol.acls import mask_as_in
 from raftkeeper.protocol.paths import ancestors_of, parent_of
 from raftkeeper.protocol.wire import Stat
 
@@ -75,6 +75,4 @@ def _is_same_acl(live: Acl, wanted: Acl) -> bool:
     """Return whether two ACLs have the same entries in any order, as far as their masked hashes show."""
     if live == wanted:
         return True
-    if any(map(is_masked, (*live, *wanted))):
-        return set(map(mask, live)) == set(map(mask, wanted))
-    return set(live) == set(wanted)
+    return set(mask_as_in(live, live + wanted)) == set(mask_as_in(wanted, live + wanted))

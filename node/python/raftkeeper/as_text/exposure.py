@@ -31,6 +31,7 @@ from raftkeeper.protocol.acls import (
     is_as_strict,
     is_masked,
     mask,
+    mask_as_in,
     permissions_by_identity,
 )
 from raftkeeper.protocol.failures import Failure
@@ -58,11 +59,7 @@ def check_overwrites(values: Iterable[Live], document: Document, identities: Ide
         pairs.setdefault((one.znode.acl, document.znodes[one.path].acl), one.path)
     for (live, wanted), path in pairs.items():
         # An export that was made without the admin permission names a user with whichever password.
-        unhashed = {entry[1:] for entry in wanted if is_masked(entry)}
-        known = tuple(
-            mask(entry) if mask(entry)[1:] in unhashed else entry
-            for entry in identities.unmask_own(live, WRITE, wanted)
-        )
+        known = mask_as_in(identities.unmask_own(live, WRITE, wanted), wanted)
         if _protects_as_well(known, wanted):
             continue
         if any(map(is_masked, live)) and _protects_as_well(live, _masked(wanted)):
@@ -72,8 +69,11 @@ def check_overwrites(values: Iterable[Live], document: Document, identities: Ide
                 f"{_MASKED_HINT}. To accept any password of a user, write digest:USER:x in the file, as `export` does",
                 Failure.NO_AUTH,
             )
+        admitted = (
+            "a password" if _protects_as_well(_masked(live), _masked(wanted)) else "identities"
+        )
         raise ClientError(
-            f"the new value of {path} would be exposed: its ACL is {format_masked_acl(live)}, which admits identities "
+            f"the new value of {path} would be exposed: its ACL is {format_masked_acl(live)}, which admits {admitted} "
             f"that the file's {format_masked_acl(wanted)} does not",
             "pass --acls to change the ACL first, or put the live ACL in the file",
             Failure.WOULD_EXPOSE,

@@ -108,6 +108,12 @@ def mask(entry: AclEntry) -> AclEntry:
     return entry._replace(identity=entry.identity.partition(":")[0] + _MASKED)
 
 
+def mask_as_in(acl: Iterable[AclEntry], other: Iterable[AclEntry]) -> tuple[AclEntry, ...]:
+    """Mask the hashes of those users whose hashes are masked in `other`."""
+    users = {entry[1:] for entry in other if is_masked(entry)}
+    return tuple(mask(entry) if mask(entry)[1:] in users else entry for entry in acl)
+
+
 def is_masked(entry: AclEntry) -> bool:
     """Return whether an entry's password hash is masked, so that no password would match it."""
     return entry.scheme == "digest" and entry.identity.endswith(_MASKED)
