@@ -167,7 +167,7 @@ class _Reader:
         znode, given = Znode(None, ()), set[str]()
         while (field := self._key()) is not None:
             if field == UNMANAGED:
-                if given or _parse_text(self._next()) != "true" or self._key() is not None:
+                if given or _parse_text(self._next()).lower() != "true" or self._key() is not None:
                     raise _Problem(f"expected `{UNMANAGED}: true`, and no other field")
                 return None
             if field not in _FIELDS:
@@ -226,8 +226,10 @@ class _Reader:
         event = next(self._events)
         self.line = event.start_mark.line + 1 if event.start_mark else self.line
         if type(event) is yaml.AliasEvent:
+            # Without its anchor, it is the start of a value, which may be a password.
+            name = f"*{event.anchor}" if f"&{event.anchor}" in self._text else "this"
             raise _Problem(
-                f"*{event.anchor} is a YAML alias, which is not supported; write out what it stands for, or put "
+                f"{name} is a YAML alias, which is not supported; write out what it stands for, or put "
                 "text that starts with * in quotes"
             )
         return event
