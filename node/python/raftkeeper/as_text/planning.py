@@ -7,7 +7,8 @@ Invariants:
 2.  A znode is created with its final ACL, and never with one whose hash is masked.
 3.  No ephemeral or unmanaged znode is written or deleted, and no ancestor of one is deleted.
 4.  No value is exposed, before or after any request (`exposure`).
-5.  Whatever can be known to fail is refused before the first change (`feasibility`).
+5.  A plan that would fail for lack of a permission, or for an invalid ACL or TTL, is refused before the first change
+    (`feasibility`). A hard quota can still stop it between two stages.
 
 A transaction cannot change an ACL, so a plan has up to four stages:
 

@@ -117,7 +117,9 @@ class Deletion:
         except Forbidden as error:
             if self.context.is_zkcli:
                 raise
-            raise ClientError(str(error), hint="pass credentials with --auth") from error
+            raise ClientError(
+                str(error), hint="pass credentials with --auth or --certificate"
+            ) from error
 
     def _describe(self, znodes: int) -> str:
         return f"{count(znodes, 'znode')} at {self.path}"
