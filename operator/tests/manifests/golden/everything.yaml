@@ -255,7 +255,7 @@ data:
       <property><name>hbase.zookeeper.quorum</name><value>zoo-client-a.default.svc.cluster.local,zoo-client-b.default.svc.cluster.local,zoo-client-c.default.svc.cluster.local</value></property>
       <property><name>hbase.zookeeper.property.clientPort</name><value>2281</value></property>
       <property><name>hbase.zookeeper.property.client.secure</name><value>true</value></property>
-      <property><name>hbase.zookeeper.property.clientCnxnSocket</name><value>org.apache.zookeeper.ClientCnxnSocketNetty</value></property>
+      <property><name>hbase.zookeeper.property.clientCnxnSocket</name><value>ClientCnxnSocketNetty</value></property>
     </configuration>
 ---
 apiVersion: networking.k8s.io/v1
