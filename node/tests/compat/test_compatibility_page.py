@@ -11,6 +11,7 @@ HERE = Path(__file__).resolve().parent
 PAGE = DOCUMENTS / "reference/compatibility.md"
 
 NOT_ABOUT_SOFTWARE = {
+    "test_apply_oracle.py",
     "test_authentication.py",
     "test_as_text.py",
     "test_audit_log.py",

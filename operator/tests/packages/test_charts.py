@@ -384,7 +384,7 @@ def test_operator_chart_can_be_restricted_to_namespaces() -> None:
 def test_operator_chart_renders_alert_rules_and_the_dashboard_when_enabled() -> None:
     on = [f"metrics.{name}=true" for name in ("serviceMonitor", "prometheusRule", "dashboard")]
     rendered = {item["kind"]: item for item in render("raftkeeper-operator", *on)}
-    assert len(rendered["PrometheusRule"]["spec"]["groups"][0]["rules"]) == 9
+    assert len(rendered["PrometheusRule"]["spec"]["groups"][0]["rules"]) == 10
     dashboard = yaml.safe_load(rendered["ConfigMap"]["data"]["raftkeeper.json"])
     assert dashboard["title"] == "RaftKeeper"
 
