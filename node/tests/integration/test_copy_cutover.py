@@ -117,6 +117,7 @@ def test_copy_with_tls_and_sasl_needs_no_flag(
         "client_listen": "127.0.0.1",
         "auth_sasl_users_file": users,
         "auth_required_schemes": "sasl",
+        "features_enforce_quotas": True,
     }
     source, target = Ensemble(tmp_path, **settings), Node(**settings)
     for node in (*source.members, target):
