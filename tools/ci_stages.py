@@ -116,10 +116,8 @@ E2E_PARTS = {
         "the examples, validation, platforms and tools",
         "alerts causes console examples platform pod_settings quick_start validation",
     ),
-    "e2e-applications": (
-        "real applications and their logins",
-        "applications clickhouse clients hbase",
-    ),
+    "e2e-applications": ("the applications' logins", "applications"),
+    "e2e-clients": ("ClickHouse, HBase and Curator", "clickhouse clients hbase"),
     "e2e-upgrades": (
         "rollouts, upgrades and hardened clusters",
         "hardened operator_killed operator_upgrade previous_release rollout secured",

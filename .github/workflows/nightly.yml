@@ -30,6 +30,7 @@ jobs:
           - e2e-dns
           - e2e-setup
           - e2e-applications
+          - e2e-clients
           - e2e-upgrades
           - e2e-data
           - e2e-nodes
