@@ -94,7 +94,10 @@ def test_restored_namespace_keeps_its_data_and_backups_and_scales(
 
     api.delete(BACKUPS, namespace, "monday")
     make_backup(hardened, "monday", VOLUME)  # as from Git, without the annotation
-    assert wait_for_backup(hardened, "monday")["sha256"] == backup["sha256"]
+    again = wait_for_backup(hardened, "monday")
+    assert again["phase"] == "Succeeded", again
+    assert again["index"] > backup["index"]
+    assert again["file"] != backup["file"]
 
     hardened.start_load(load)
     hardened.scale(5)
@@ -102,6 +105,13 @@ def test_restored_namespace_keeps_its_data_and_backups_and_scales(
     report = load.finish(hardened.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
+
+    # The earlier file has outlived its object, and the restore verifies its checksum.
+    earlier = VOLUME | {"file": backup["file"], "sha256": backup["sha256"]}
+    other = Ensemble(api, namespace, "other", hardened.image)
+    other.apply(replicas=1, bootstrap={"restore": {"source": earlier}})
+    other.wait_settled(1, TIMEOUT_S)
+    assert "kept" not in cli(provider, other, "ls", "/")
 
 
 def test_taints_and_evictions_empty_every_node_with_and_without_the_operator(
