@@ -113,8 +113,8 @@ E2E_PARTS = {
         "addresses apply failures first_apply scale",
     ),
     "e2e-setup": (
-        "the examples, validation, platforms and tools",
-        "alerts causes console examples platform pod_settings quick_start validation",
+        "the examples, validation, platforms, backups and tools",
+        "alerts backup causes console examples platform pod_settings quick_start validation",
     ),
     "e2e-applications": ("the applications' logins", "applications"),
     "e2e-clients": ("ClickHouse, HBase and Curator", "clickhouse clients hbase"),
@@ -123,8 +123,8 @@ E2E_PARTS = {
         "hardened operator_killed operator_upgrade previous_release rollout secured",
     ),
     "e2e-data": (
-        "backups, imports and recoveries",
-        "backup import lost_files recovery restored_volumes",
+        "imports and recoveries",
+        "import lost_files recovery restored_volumes",
     ),
     "e2e-nodes": (
         "drains, placement, and scarce or local nodes",
