@@ -81,6 +81,18 @@ def test_replaying_member_with_the_longest_log_hands_over() -> None:
     assert (world.leader(), world.term, world.drops(healthy)) == (healthy, term + 2, 0)
 
 
+def test_quorum_recovers_in_time_with_a_replaying_member_that_is_far_behind() -> None:
+    world = LoadedWorld(snapshot_every=10_000, append_bytes_max=500, window_count=1)
+    world.incidents.lift_append_limit()
+    leader, (behind, healthy) = world.current_leader, world.followers()
+    world.incidents.restart(behind, 3 * SECOND_US)
+    behind.replays_until_us = world.loop.now_us + 4 * SECOND_US
+    killed_us = world.loop.now_us
+    world.incidents.restart(leader, 3 * SECOND_US)
+    assert world.leader() is healthy
+    assert max(client.served_us for client in world.load) > killed_us
+
+
 def test_leadership_does_not_circulate_while_all_members_replay() -> None:
     world = LoadedWorld(snapshot_every=10_000)
     term = world.term

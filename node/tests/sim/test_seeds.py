@@ -39,6 +39,7 @@ def test_simulation_preserves_all_invariants(level: str, seed: int) -> None:
         pytest.param(99827287, id="the only voter diverges"),
         pytest.param(99828719, id="a catch-up needs the hung disk of the leader"),
         pytest.param(99858643, id="the last healthy voter is due for removal"),
+        pytest.param(99916525, id="the quorum needs a replaying member that is far behind"),
     ],
 )
 def test_ensemble_recovers_in_rare_schedules(seed: int) -> None:

@@ -6,13 +6,14 @@ bugs hide near timeouts, so each incident lasts about as long as one of them.
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from harness.faulty_files import Survival
 from harness.sim.failure import Kind
 from harness.sim.faults.gray import GrayFaults
 from harness.sim.options import ELECTION_TICKS, ELECTION_US, TICK_US
-from raftkeeper.raft import longest_timeout_ticks
+from raftkeeper.raft import RaftConfig, longest_timeout_ticks
 from raftkeeper.server.basics import limits
 from raftkeeper.server.peers import link_limits
 
@@ -59,6 +60,7 @@ class Incidents:
         rng = self._rng
         if any(machine.is_incomplete or machine.is_diverged for machine in self._voters):
             return  # the member could fail at any time, when it notices the earlier fault
+        self.lift_append_limit()
         self.recover()
         tolerated = (len(self._voters) - 1) // 2
         for machine in rng.sample(self._voters, min(tolerated, rng.below(tolerated + 2))):
@@ -70,6 +72,18 @@ class Incidents:
             running = [machine for machine in self._voters if machine.node is not None]
             rng.pick(kinds)(rng.pick(running), self._draw_duration_us())
             self.recover()
+
+    def lift_append_limit(self) -> None:
+        """Replace the seed's limit on the size of an append with the production value, also on running members.
+
+        `Availability` allows no extra time for a catch-up. With a seed's limit, each missed entry can take a round
+        trip, so a member that was down for seconds would need as long again.
+        """
+        world, bytes_max = self._world, RaftConfig(member_id=1, nonce=0).append_bytes_max
+        world.options = replace(world.options, append_bytes_max=bytes_max)
+        for machine in world.running():
+            assert machine.node is not None
+            object.__setattr__(machine.node.core.config, "append_bytes_max", bytes_max)
 
     # Incidents. Each returns when its fault has ended.
 
