@@ -359,7 +359,7 @@ sanitize: need-nightly ## Run the client I/O tests under TSan and ASan (30 minut
 	done
 
 .PHONY: compat
-compat: need-java engine ## Test against real clients and applications (40 minutes)
+compat: need-java engine ## Test against real clients and applications (1 hour)
 	cd node && $(PYTEST) -m compat tests/compat $(if $(shell command -v go),tests/faults)
 
 .PHONY: upgrade
