@@ -393,7 +393,7 @@ bench: need-benchmark need-java engine ## Run a benchmark on a release build (be
 	cd bench && $(abspath $(BIN))/python $(BENCH) $(ARGS)
 
 .PHONY: release-check
-release-check: ## Run every CI stage that a release must pass (12 hours, resumable)
+release-check: ## Run every CI stage that a release must pass (10 hours, resumable)
 	@.ci/run --release $(ARGS)
 
 ##@ Documentation and maintenance
